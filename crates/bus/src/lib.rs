@@ -1,0 +1,1 @@
+//! The server bus: sessions, routing and exactly-once request/reply between services.

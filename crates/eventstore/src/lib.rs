@@ -1,0 +1,1 @@
+//! Aggregate event streams and locks, embedded or on PostgreSQL.
