@@ -218,7 +218,7 @@ fn is_forgotten(topic: &Topic, rules: &InactiveTopics) -> bool {
         InactiveTopicMode::NoSubscriptions => topic.subscriptions().is_empty(),
         InactiveTopicMode::SubscriptionsCaughtUp => topic.backlog() == 0,
     };
-    rules.delete && forgotten && !topic.name().is_system()
+    rules.delete && forgotten && !topic.name().is_system() && !topic.retains_compacted_data()
 }
 
 /// Deletes a topic that nobody uses and nobody subscribes to, and takes one that is merely not used out of memory.

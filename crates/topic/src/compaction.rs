@@ -121,6 +121,14 @@ impl Topic {
         }
     }
 
+    /// Returns whether compaction retains messages of this topic: in the compacted ledger, or for its next run.
+    ///
+    /// Such a topic is a table that readers expect to find, so it must not be deleted as inactive.
+    pub fn retains_compacted_data(&self) -> bool {
+        let Some((log, horizon)) = self.log.as_ref().zip(self.compaction_horizon()) else { return false };
+        log.compacted().is_some_and(|compacted| compacted.entries > 0) || log.next_position(horizon).is_some()
+    }
+
     /// Bytes after which the topic is compacted by itself.
     fn compaction_threshold(&self) -> Option<u64> {
         limit(self.overrides().compaction_threshold, self.context.settings().topics.compaction_threshold)

@@ -4,6 +4,7 @@
 mod access_modes;
 mod acks;
 mod backpressure;
+mod compacted;
 mod cut_off;
 mod dispatch;
 mod ends;
