@@ -14,6 +14,7 @@ mod ledgers;
 mod metadata;
 mod orphans;
 mod reading;
+mod records;
 mod space;
 mod state_log;
 mod topic;
