@@ -13,6 +13,7 @@ use plerion_broker::Handle;
 use plerion_resources::names::Domain;
 use tower::{Service, ServiceExt};
 
+use crate::extensions::{self, Extensions};
 use crate::redirect;
 use crate::refusal::Refusal;
 use crate::server::Options;
@@ -25,6 +26,17 @@ use crate::{
 pub(crate) struct App {
     pub(crate) broker: Handle,
     pub(crate) options: Options,
+    pub(crate) extensions: Extensions,
+}
+
+impl App {
+    /// Checks whether the broker should receive new clients; the error says why not.
+    pub(crate) fn readiness(&self) -> Result<(), String> {
+        if !self.options.ready.get() {
+            return Err("The broker is stopping".to_owned());
+        }
+        self.extensions.check_readiness()
+    }
 }
 
 /// Everything that is served.
@@ -72,6 +84,7 @@ fn router(app: Arc<App>) -> Router {
     router
         .nest("/lookup/v2", lookup::routes())
         .merge(metrics::routes())
+        .merge(extensions::routes(&app))
         .merge(status::routes())
         .fallback(|| async { Refusal::not_found("There is no such resource") })
         .method_not_allowed_fallback(|| async { Refusal::not_allowed("The resource has no such method") })

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use plerion_broker::Move;
@@ -57,12 +56,8 @@ async fn leader(at: Permitted<Cluster>) -> Result<Json<Value>, Refusal> {
 }
 
 /// Whether new clients should come. Nobody needs a permission to ask.
-async fn ready(State(app): State<Arc<App>>) -> Response {
-    if app.options.ready.get() {
-        "ok".into_response()
-    } else {
-        Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "The broker is stopping").into_response()
-    }
+async fn ready(State(app): State<Arc<App>>) -> Result<&'static str, Refusal> {
+    app.readiness().map(|()| "ok").map_err(|reason| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, reason))
 }
 
 /// The version of Pulsar whose behaviour this is, which tools look at, and of the broker.
@@ -96,7 +91,7 @@ fn require_self(at: &Permitted<Cluster>) -> Result<(), Refusal> {
 
 /// Ends the broker in order: what it serves is handed over first.
 async fn shut_down(at: Permitted<Cluster>, State(app): State<Arc<App>>) -> Done {
-    tracing::info!(broker = at.broker.broker_id(), "an administrator asks for the end");
+    tracing::info!(broker = at.broker.broker_id(), "shutdown requested via admin API");
     app.options.stop.notify_one();
     DONE
 }

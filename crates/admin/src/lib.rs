@@ -19,6 +19,7 @@ mod broker_stats;
 mod brokers;
 mod clusters;
 mod document;
+mod extensions;
 mod lookup;
 mod metrics;
 mod namespaces;
@@ -38,5 +39,6 @@ mod tenants;
 mod topics;
 
 pub use brokers::{RestoreError, follow_configuration, restore_configuration};
+pub use extensions::Extensions;
 pub use metrics::{Exposition, Source, labels};
-pub use server::{Listeners, Options, Ready, serve};
+pub use server::{Listeners, Options, Ready, serve, serve_with};

@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 
 use crate::app::{self, App};
 use crate::authentication::Peer;
+use crate::extensions::Extensions;
 use crate::metrics::Source;
 use crate::patience::Patient;
 use crate::relay;
@@ -90,6 +91,20 @@ pub async fn serve(
     options: Options,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
+    serve_with(broker, listeners, options, Extensions::default(), shutdown).await
+}
+
+/// Like [`serve`], with additional routes and readiness checks.
+///
+/// # Errors
+/// When a listener cannot be used.
+pub async fn serve_with(
+    broker: Handle,
+    listeners: Listeners,
+    options: Options,
+    extensions: Extensions,
+    shutdown: impl Future<Output = ()> + Send + 'static,
+) -> io::Result<()> {
     let adopt = |listener: TcpListener| {
         listener.set_nonblocking(true)?;
         tokio::net::TcpListener::from_std(listener)
@@ -102,7 +117,7 @@ pub async fn serve(
         doors.push(Door::tls(adopt(https)?, broker.clone())?);
     }
     let patience = options.patience;
-    let app = Arc::new(App { broker, options });
+    let app = Arc::new(App { broker, options, extensions });
     relay::respond(&app);
     let shutdown = shutdown.shared();
     let serving = doors.into_iter().map(|listener| {

@@ -15,18 +15,16 @@ pub(crate) fn routes() -> Router<Arc<App>> {
     Router::new().route("/status.html", get(page)).route("/status.json", get(json))
 }
 
-fn status(app: &App) -> StatusCode {
-    if app.options.ready.get() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
-}
-
 /// What load balancers ask.
-async fn page(State(app): State<Arc<App>>) -> Response {
-    let text = if app.options.ready.get() { "OK" } else { "The broker is stopping" };
-    (status(&app), text).into_response()
+async fn page(State(app): State<Arc<App>>) -> Result<&'static str, (StatusCode, String)> {
+    app.readiness().map(|()| "OK").map_err(|reason| (StatusCode::SERVICE_UNAVAILABLE, reason))
 }
 
 async fn json(State(app): State<Arc<App>>) -> Response {
-    let ready = app.options.ready.get();
-    let body = json!({ "ready": ready, "broker": app.broker.broker_id(), "version": env!("CARGO_PKG_VERSION") });
-    (status(&app), Json(body)).into_response()
+    let readiness = app.readiness();
+    let mut body =
+        json!({ "ready": readiness.is_ok(), "broker": app.broker.broker_id(), "version": env!("CARGO_PKG_VERSION") });
+    let Err(reason) = readiness else { return Json(body).into_response() };
+    body["reason"] = reason.into();
+    (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response()
 }

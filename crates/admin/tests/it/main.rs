@@ -6,6 +6,7 @@ mod authorization;
 mod brokers;
 mod client;
 mod clusters;
+mod extensions;
 mod followed_policies;
 mod hostile;
 mod http;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use plerion_admin::{Options, Ready};
+use plerion_admin::{Extensions, Options, Ready};
 use plerion_broker::{AllowAll, Authorizer, Broker, Parts, Role, StoreFactory};
 use plerion_clock::SystemClock;
 use plerion_config::{LiveSettings, Sources};
@@ -65,6 +65,15 @@ impl World {
         let options = Options { patience, ..Options::default() };
         tokio::spawn(plerion_admin::serve(self.broker.handle(), at(listener), options, std::future::pending()));
         address
+    }
+
+    /// Sends further requests to a second web server of the same broker, which has `extensions`.
+    pub(crate) fn extended(self, extensions: Extensions) -> Self {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let http = listener.local_addr().unwrap();
+        let (broker, forever) = (self.broker.handle(), std::future::pending());
+        tokio::spawn(plerion_admin::serve_with(broker, at(listener), Options::default(), extensions, forever));
+        Self { http, ..self }
     }
 
     /// The paths of all rows below `path`.

@@ -1,0 +1,51 @@
+//! Routes and readiness checks contributed by other components of the process.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::middleware::from_extractor_with_state;
+
+use crate::app::App;
+use crate::permitted::{Cluster, Permitted};
+
+type ReadinessCheck = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
+
+/// Additional routes and readiness checks for [`serve_with`](crate::serve_with).
+#[derive(Clone, Default)]
+pub struct Extensions {
+    routers: Vec<(&'static str, Router)>,
+    checks: Vec<ReadinessCheck>,
+}
+
+impl Extensions {
+    /// Serves `router` under `prefix`, such as `/admin/v2/bus`, which no built-in route may use.
+    ///
+    /// Requests are authenticated like any other, and reach the router only if the caller may manage the cluster.
+    #[must_use]
+    pub fn routes(mut self, prefix: &'static str, router: Router) -> Self {
+        self.routers.push((prefix, router));
+        self
+    }
+
+    /// Reports the broker as not ready while `check` returns an error.
+    ///
+    /// The check runs on every probe and must not block. Its error text is shown to unauthenticated callers.
+    #[must_use]
+    pub fn readiness(mut self, check: impl Fn() -> Result<(), String> + Send + Sync + 'static) -> Self {
+        self.checks.push(Arc::new(check));
+        self
+    }
+
+    /// Runs the readiness checks and returns the first failure.
+    pub(crate) fn check_readiness(&self) -> Result<(), String> {
+        self.checks.iter().try_for_each(|check| check())
+    }
+}
+
+/// Returns all additional routes, each behind the authorization check.
+pub(crate) fn routes(app: &Arc<App>) -> Router<Arc<App>> {
+    app.extensions.routers.iter().fold(Router::new(), |all, (prefix, router)| {
+        let authorize = from_extractor_with_state::<Permitted<Cluster>, _>(Arc::clone(app));
+        all.nest(prefix, router.clone().layer(authorize).with_state(()))
+    })
+}
