@@ -8,13 +8,14 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use crate::admin::AdminArguments;
 use crate::broker::BrokerArguments;
 use crate::data_directory::Wipe;
+use crate::demo::Demo;
 use crate::failure::EXIT_CODES;
 use crate::initialize::{InitializeArguments, SPELLINGS};
 
 #[cfg(test)]
 mod tests;
 
-/// A durable message broker for Apache Pulsar clients, in one binary.
+/// A durable, self-balancing message broker for Apache Pulsar clients, in one binary.
 #[derive(Debug, Parser)]
 #[command(name = "plerion", version, after_help = EXIT_CODES)]
 pub(crate) struct Arguments {
@@ -24,35 +25,49 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Run a broker that keeps everything in one data directory and needs nothing else.
+    /// Run a broker with embedded storage and no external dependencies.
     Standalone(Standalone),
-    /// Run a broker of a cluster, whose metadata is on ZooKeeper or etcd and whose ledgers are on bookies.
+    /// Run a cluster broker, with metadata in ZooKeeper or etcd and ledgers in BookKeeper.
     Broker(BrokerArguments),
-    /// Make what a cluster needs before its first broker starts; what is there stays.
+    /// Initialize the metadata of a new cluster; existing records are kept.
     InitializeClusterMetadata(InitializeArguments),
-    /// Look after a cluster.
+    /// Administer a cluster.
     Admin(AdminArguments),
-    /// Print the reference of the configuration keys.
+    /// Print the configuration reference.
     Config(Config),
-    /// Look into a data directory that no broker uses.
+    /// Inspect the data directory of a stopped broker.
     #[command(subcommand)]
     Storage(Storage),
-    /// Load a broker, of Plerion or any other that speaks the Pulsar protocol, and print how it bears it.
+    /// Benchmark Plerion or any Pulsar-compatible broker; report throughput and latency.
     #[command(subcommand)]
     Bench(plerion_bench::Args),
-    /// Run balancing policies on a simulated cluster and print what they do.
+    /// Compare load-balancing policies on a simulated cluster.
     Simulate(plerion_sim::SimulateArgs),
+    /// Run a self-contained demonstration in a temporary directory.
+    #[command(subcommand)]
+    Demo(Demo),
+    /// Print a shell completion script.
+    Completions {
+        /// The shell to generate the script for.
+        shell: clap_complete::Shell,
+    },
+    /// Print the manual page in roff format.
+    Man {
+        /// Write one page per command into this directory instead.
+        #[arg(long, value_name = "DIR")]
+        directory: Option<PathBuf>,
+    },
 }
 
 const STANDALONE_HELP: &str = "\
-A setting is looked for on the command line, then in the environment as PLERION_<key> or PULSAR_PREFIX_<key>, then in
-the configuration file; otherwise the default holds. `plerion config` lists the keys.
+Settings are read from, in order of precedence: the command line, the environment (PLERION_<key> or
+PULSAR_PREFIX_<key>) and the configuration file. `plerion config` lists the keys.
 
-The ports are open on loopback only. To be reached from other machines, set bindAddress and listenOffLoopback=true;
-whoever reaches the ports can read, write and delete everything.
+The broker listens on loopback by default. To accept remote connections, set bindAddress and authenticationEnabled=true.
+listenOffLoopback=true waives authentication: any client that can connect can then read, write and delete all data.
 
-PLERION_LOG chooses what is logged: error, warn, info (the default), debug, trace, or TARGET=LEVEL,…
-SIGTERM and SIGINT end the broker in order.";
+PLERION_LOG sets the log level: error, warn, info (the default), debug, trace, or TARGET=LEVEL,…
+SIGTERM and SIGINT shut the broker down gracefully.";
 
 #[derive(Debug, Args)]
 #[command(after_help = format!("{STANDALONE_HELP}\n\n{EXIT_CODES}"))]
@@ -61,36 +76,35 @@ pub(crate) struct Standalone {
     #[arg(short, long = "config", value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
 
-    /// Data directory; the same as --set dataDirectory=DIR.
+    /// Data directory; short for --set dataDirectory=DIR.
     #[arg(long, value_name = "DIR")]
     pub(crate) data: Option<String>,
 
-    /// Set a key, whatever file and environment say. May be repeated.
+    /// Override a setting from the file or the environment. Repeatable.
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,
 
-    /// Host or address that clients are told to connect to; the same as --set advertisedAddress=A.
+    /// Host name or address advertised to clients; short for --set advertisedAddress=A.
     #[arg(short, long, value_name = "A")]
     pub(crate) advertised_address: Option<String>,
 
-    /// Run so many brokers side by side, which share the data directory and nothing else. The ports of each are one higher than
-    /// those of the one before.
+    /// Run a cluster of N brokers in this process, on consecutive ports and one data directory.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub(crate) brokers: u16,
 
-    /// Delete everything in the data directory before the start.
+    /// Delete everything in the data directory before starting.
     #[arg(long)]
     wipe_data: bool,
 
-    /// How log messages are written to the standard error output.
+    /// Format of the log, which is written to standard error.
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub(crate) log_format: LogFormat,
 
-    /// Accepted for Pulsar's sake, also as -nfw: there is no functions worker.
+    /// Accepted for Pulsar compatibility (also -nfw); Plerion has no functions worker.
     #[arg(long)]
     no_functions_worker: bool,
 
-    /// Accepted for Pulsar's sake, also as -nss: there is no stream storage.
+    /// Accepted for Pulsar compatibility (also -nss); Plerion has no stream storage.
     #[arg(long)]
     no_stream_storage: bool,
 }
@@ -103,14 +117,14 @@ impl Standalone {
 
 #[derive(Debug, Args)]
 pub(crate) struct Config {
-    /// Only this key.
+    /// Describe only this key.
     pub(crate) key: Option<String>,
 
-    /// Print a configuration file that documents every key and sets none.
+    /// Print a configuration file with every key documented and commented out.
     #[arg(long, conflicts_with = "key")]
     pub(crate) file: bool,
 
-    /// The file is for `plerion broker`, otherwise for `plerion standalone`.
+    /// Generate the file for `plerion broker` instead of `plerion standalone`.
     #[arg(long, requires = "file")]
     pub(crate) broker: bool,
 }
@@ -118,7 +132,7 @@ pub(crate) struct Config {
 /// What to look for.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Storage {
-    /// Check every entry against its checksum; damage is named, and is exit code 4.
+    /// Verify every entry's checksum; list corrupt entries and exit with code 4 if there are any.
     Verify {
         /// The data directory.
         directory: PathBuf,
@@ -128,13 +142,13 @@ pub(crate) enum Storage {
         /// The data directory.
         directory: PathBuf,
     },
-    /// Print the entries of a ledger in hexadecimal digits, one a line.
+    /// Print the entries of a ledger in hexadecimal, one per line.
     Dump {
         /// The data directory.
         directory: PathBuf,
-        /// The ledger's number.
+        /// The ledger ID.
         ledger: u64,
-        /// Only these entries: N, N-, -M or N-M.
+        /// Range of entry IDs: N, N-, -M or N-M.
         #[arg(long, allow_hyphen_values = true)]
         entries: Option<String>,
     },
@@ -143,7 +157,7 @@ pub(crate) enum Storage {
 /// How log messages are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum LogFormat {
-    /// Lines for people.
+    /// Human-readable lines.
     Text,
     /// One JSON object per line.
     Json,

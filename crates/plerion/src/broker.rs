@@ -7,6 +7,7 @@ use clap::Args;
 use plerion_broker::Role;
 use plerion_clock::SystemClock;
 use plerion_config::{LedgerStore, Settings};
+use plerion_placement::Registry;
 
 use crate::arguments::LogFormat;
 use crate::failure::{EXIT_CODES, Failure};
@@ -16,11 +17,11 @@ use crate::shared::{self, Metadata};
 use crate::shutdown::Shutdown;
 
 const HELP: &str = "\
-Needs metadataStoreUrl: ZooKeeper (zk:HOST:PORT) or etcd (etcd:http://HOST:PORT), with bookies that are registered there, or
-where bookkeeperMetadataServiceUri says. `plerion initialize-cluster-metadata` makes an empty cluster.
+Requires metadataStoreUrl: ZooKeeper (zk:HOST:PORT) or etcd (etcd:http://HOST:PORT). Bookies are discovered there unless
+bookkeeperMetadataServiceUri is set. Run `plerion initialize-cluster-metadata` once before starting the first broker.
 
-A setting is looked for on the command line, then in the environment as PLERION_<key> or PULSAR_PREFIX_<key>, then in
-the configuration file; otherwise the default holds. `plerion config` lists the keys.";
+Settings are read from, in order of precedence: the command line, the environment (PLERION_<key> or
+PULSAR_PREFIX_<key>) and the configuration file. `plerion config` lists the keys.";
 
 /// Arguments of `plerion broker`.
 #[derive(Debug, Args)]
@@ -30,28 +31,28 @@ pub(crate) struct BrokerArguments {
     #[arg(short, long = "config", alias = "broker-conf", value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
 
-    /// Set a key, whatever file and environment say. May be repeated.
+    /// Override a setting from the file or the environment. Repeatable.
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,
 
-    /// Host or address that clients are told to connect to; the same as --set advertisedAddress=A.
+    /// Host name or address advertised to clients; short for --set advertisedAddress=A.
     #[arg(short, long, value_name = "A")]
     pub(crate) advertised_address: Option<String>,
 
-    /// How log messages are written to the standard error output.
+    /// Format of the log, which is written to standard error.
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub(crate) log_format: LogFormat,
 }
 
 /// Runs a broker until a signal asks for its end.
-pub(crate) fn run(settings: Settings) -> Result<(), Failure> {
+pub(crate) fn run(settings: Settings, policies: Arc<Registry>) -> Result<(), Failure> {
     if settings.bookkeeper.ledger_store == Some(LedgerStore::Embedded) {
         return Err(Failure::LedgersNotShared);
     }
-    crate::server::runtime()?.block_on(serve(settings))
+    crate::server::runtime()?.block_on(serve(settings, policies))
 }
 
-async fn serve(settings: Settings) -> Result<(), Failure> {
+async fn serve(settings: Settings, policies: Arc<Registry>) -> Result<(), Failure> {
     let shutdown = Shutdown::listen()?;
     let clock = SystemClock::shared();
     let metadata = Metadata::open(&settings).await?;
@@ -67,6 +68,7 @@ async fn serve(settings: Settings) -> Result<(), Failure> {
         metadata: metadata.store,
         ledgers: Arc::new(move || ledgers.shard()),
         role: Role::Member,
+        policies,
         figures: vec![figures],
     };
     server.run(shutdown).await

@@ -12,10 +12,10 @@ use crate::data_directory;
 pub(crate) const EXIT_CODES: &str = "\
 Exit codes:
   0  success
-  1  failure while running
-  2  wrong arguments or configuration
-  3  the data directory cannot be used: in use by another process, of a newer format, or not Plerion's
-  4  the data directory holds damaged entries";
+  1  runtime failure
+  2  invalid arguments or configuration
+  3  unusable data directory: locked by another process, written by a newer version, or not Plerion's
+  4  corrupt entries in the data directory";
 
 /// Why the process ends without success.
 #[derive(Debug, thiserror::Error)]
@@ -134,6 +134,9 @@ pub(crate) enum Failure {
     /// `plerion simulate` cannot be run like this.
     #[error(transparent)]
     Simulate(#[from] plerion_sim::SimulateError),
+    /// A demonstration failed.
+    #[error("demo failed: {0}")]
+    Demo(#[from] Box<dyn std::error::Error + Send + Sync>),
     /// A range of entries is none.
     #[error("`{0}` is no range of entries: write N, N-, -M or N-M")]
     EntryRange(String),
@@ -158,6 +161,7 @@ impl Failure {
             | Self::Http { .. }
             | Self::Restore(_)
             | Self::Bench(_)
+            | Self::Demo(_)
             | Self::MetadataStore(_)
             | Self::MetadataAnswer(_)
             | Self::NoBookies { .. }

@@ -4,11 +4,12 @@ use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
 
-use plerion_admin::{Listeners, Options, Ready, Source};
+use plerion_admin::{Extensions, Listeners, Options, Ready, Source};
 use plerion_broker::{AllowAll, Broker, ByGrants, Parts, Role, StoreFactory};
 use plerion_clock::SharedClock;
 use plerion_config::{LiveSettings, Scheme, Settings};
 use plerion_metadata::SharedMetadataStore;
+use plerion_placement::Registry;
 use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -27,6 +28,8 @@ pub(crate) struct Server {
     /// How often an entry is stored.
     pub(crate) copies: u32,
     pub(crate) role: Role,
+    /// The load-balancing policies that settings can name.
+    pub(crate) policies: Arc<Registry>,
     /// More figures for `/metrics`.
     pub(crate) figures: Vec<Arc<dyn Source>>,
 }
@@ -56,19 +59,21 @@ impl Server {
             sweep_every: SWEEP,
             role: self.role,
         };
+        tracing::debug!(policies = ?self.policies, "starting broker");
         let broker = Broker::start(parts).await?;
         plerion_admin::restore_configuration(&broker.handle()).await?;
         let _following = (self.role == Role::Member)
             .then(|| AbortOnDropHandle::new(tokio::spawn(plerion_admin::follow_configuration(broker.handle()))));
         let (ready, stop) = (Ready::default(), Arc::new(Notify::new()));
         let (end_http, http_ended) = tokio::sync::oneshot::channel::<()>();
+        let extensions = Extensions::default();
         let serving = (web_port.is_some() || web_port_tls.is_some()).then(|| {
             let (ready, stop) = (ready.clone(), Arc::clone(&stop));
             let options = Options { ready, sources: self.figures, copies: self.copies, stop, ..Options::default() };
             let shutdown = async {
                 let _ = http_ended.await;
             };
-            tokio::spawn(plerion_admin::serve(broker.handle(), listeners, options, shutdown))
+            tokio::spawn(plerion_admin::serve_with(broker.handle(), listeners, options, extensions, shutdown))
         });
         tracing::info!(data, cluster, port = broker.port(), web_port, "serving");
         tokio::select! {
@@ -142,6 +147,7 @@ mod tests {
                 ledgers: stuck,
                 copies: 1,
                 role: Role::Sole,
+                policies: Arc::default(),
                 figures: Vec::new(),
             };
             let shutdown = Shutdown::listen().expect("signals");

@@ -10,11 +10,11 @@ use plerion_sim::{SimulateArgs, Tools};
 use crate::failure::Failure;
 
 /// Runs what the arguments ask for and returns what is to be printed. SIGINT ends it early, with what there is by then.
-pub(crate) fn run(args: &SimulateArgs) -> Result<String, Failure> {
+pub(crate) fn run(args: &SimulateArgs, registry: &Registry) -> Result<String, Failure> {
     let stop = Arc::new(AtomicBool::new(false));
     stop_on_interrupt(stop.clone())?;
-    let (registry, clock) = (Registry::default(), SystemClock::shared());
-    let tools = Tools { registry: &registry, clock: clock.as_ref(), stop: &stop, allocated: None };
+    let clock = SystemClock::shared();
+    let tools = Tools { registry, clock: clock.as_ref(), stop: &stop, allocated: None };
     Ok(plerion_sim::simulate(args, &tools)?)
 }
 

@@ -10,6 +10,7 @@ use plerion_config::{LedgerStore, Settings};
 use plerion_ledger::disk::Directory;
 use plerion_ledger::embedded;
 use plerion_metadata::SharedMetadataStore;
+use plerion_placement::Registry;
 
 use crate::data_directory::{DataDirectory, Wipe};
 use crate::failure::Failure;
@@ -19,15 +20,15 @@ use crate::shared;
 use crate::shutdown::Shutdown;
 
 /// Runs so many brokers until a signal asks for their end.
-pub(crate) fn run(settings: Settings, wipe: Wipe, brokers: u16) -> Result<(), Failure> {
+pub(crate) fn run(settings: Settings, wipe: Wipe, brokers: u16, policies: Arc<Registry>) -> Result<(), Failure> {
     if let Some(url) = settings.cluster.metadata_store.as_deref().filter(|url| *url != "embedded:") {
         return Err(Failure::MetadataNotOwn(url.to_owned()));
     }
     let data = DataDirectory::open(&settings.storage.data_directory, wipe)?;
-    crate::server::runtime()?.block_on(serve(&data, settings, brokers))
+    crate::server::runtime()?.block_on(serve(&data, settings, brokers, policies))
 }
 
-async fn serve(data: &DataDirectory, settings: Settings, brokers: u16) -> Result<(), Failure> {
+async fn serve(data: &DataDirectory, settings: Settings, brokers: u16, policies: Arc<Registry>) -> Result<(), Failure> {
     let clock = SystemClock::shared();
     let options = plerion_metadata::EmbeddedOptions::default();
     let metadata = plerion_metadata::EmbeddedStore::open(&data.metadata().join("metadata.redb"), &options)?;
@@ -62,6 +63,7 @@ async fn serve(data: &DataDirectory, settings: Settings, brokers: u16) -> Result
             metadata: if number == 0 { metadata.clone() } else { Arc::new(metadata.open_session()) },
             ledgers: ledgers.clone(),
             role,
+            policies: Arc::clone(&policies),
             figures: vec![figures.clone()],
         };
         running.push(server.run(Shutdown::listen()?));

@@ -1,0 +1,86 @@
+//! The `plerion` command line as a library, for building a broker with custom load-balancing policies.
+//!
+//! Add the policies to a [`Registry`] and pass it to [`main`]. The resulting program has every command and setting of
+//! `plerion`, and its settings can name the added policies.
+
+mod admin;
+mod arguments;
+mod broker;
+mod configuration;
+mod data_directory;
+mod demo;
+mod failure;
+mod initialize;
+mod logging;
+mod manual;
+mod metrics;
+mod server;
+mod shared;
+mod shutdown;
+mod simulate;
+mod standalone;
+mod storage;
+
+use std::io::Write;
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use arguments::{Arguments, Verb};
+use configuration::Given;
+use failure::Failure;
+
+/// The recommended global allocator. Entries are allocated on one thread and freed on another, where it is five times as
+/// fast as glibc's.
+pub use mimalloc::MiMalloc as Allocator;
+pub use plerion_placement::{self as placement, Registry};
+
+/// Runs the command given by the process's arguments with `policies`, and returns the exit code.
+///
+/// Installs the global logger and signal handlers, so call it once, from the program's `main`.
+#[must_use]
+pub fn main(policies: Registry) -> ExitCode {
+    match run(Arguments::parse(), Arc::new(policies)) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(failure) => {
+            let _ = writeln!(std::io::stderr(), "plerion: {failure}");
+            failure.exit_code()
+        }
+    }
+}
+
+fn run(arguments: Arguments, policies: Arc<Registry>) -> Result<(), Failure> {
+    match arguments.verb {
+        Verb::Standalone(options) => {
+            logging::start(options.log_format)?;
+            let named = [("dataDirectory", &options.data), ("advertisedAddress", &options.advertised_address)];
+            let given = Given { config: options.config.as_deref(), set: &options.set, named: &named };
+            let settings = configuration::load(&given, std::env::vars_os())?;
+            standalone::run(settings, options.wipe(), options.brokers, policies)
+        }
+        Verb::Broker(options) => {
+            logging::start(options.log_format)?;
+            let named = [("advertisedAddress", &options.advertised_address)];
+            let given = Given { config: options.config.as_deref(), set: &options.set, named: &named };
+            broker::run(configuration::load(&given, std::env::vars_os())?, policies)
+        }
+        Verb::InitializeClusterMetadata(what) => print(initialize::run(&what)?.as_bytes()),
+        Verb::Admin(what) => print(&admin::run(&what)?),
+        Verb::Config(options) => print(configuration::reference(&options)?.as_bytes()),
+        Verb::Storage(what) => storage::run(&what),
+        Verb::Bench(load) => Ok(plerion_bench::run(&load)?),
+        Verb::Simulate(what) => print(simulate::run(&what, &policies)?.as_bytes()),
+        Verb::Demo(demo) => demo::run(demo),
+        Verb::Completions { shell } => print(&manual::completions(shell)),
+        Verb::Man { directory: None } => print(&manual::page()?),
+        Verb::Man { directory: Some(directory) } => manual::write_pages(&directory),
+    }
+}
+
+/// Writes to the standard output; a reader that has seen enough is no failure.
+fn print(what: &[u8]) -> Result<(), Failure> {
+    let mut output = std::io::stdout().lock();
+    match output.write_all(what).and_then(|()| output.flush()) {
+        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => Err(Failure::Output(error)),
+        _ => Ok(()),
+    }
+}
