@@ -5,10 +5,13 @@ mod bookkeeper;
 mod cluster;
 mod deduplication;
 mod links;
+mod load_manager;
 mod network;
 mod rates;
 mod retention;
 mod security;
+mod shedding;
+mod splitting;
 mod storage;
 mod subscriptions;
 mod topics;
@@ -18,10 +21,13 @@ pub use bookkeeper::BookKeeper;
 pub use cluster::Cluster;
 pub use deduplication::Deduplication;
 pub use links::Links;
+pub use load_manager::LoadManager;
 pub use network::{Bind, Network};
 pub use rates::Rates;
 pub use retention::Retention;
 pub use security::Security;
+pub use shedding::Shedding;
+pub use splitting::Splitting;
 pub use storage::Storage;
 pub use subscriptions::Subscriptions;
 pub use topics::Topics;
@@ -29,12 +35,15 @@ pub use topics::Topics;
 use crate::Key;
 
 /// The keys of every section, in the order in which they are listed.
-pub(crate) const ALL: [&[Key]; 12] = [
+pub(crate) const ALL: &[&[Key]] = &[
     Network::KEYS,
     Security::KEYS,
     Cluster::KEYS,
     Links::KEYS,
     Balancing::KEYS,
+    LoadManager::KEYS,
+    Shedding::KEYS,
+    Splitting::KEYS,
     Topics::KEYS,
     Subscriptions::KEYS,
     Deduplication::KEYS,

@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 
 use crate::kind::Kind;
 use crate::section::{
-    Balancing, BookKeeper, Cluster, Deduplication, Links, Network, Rates, Retention, Security, Storage, Subscriptions,
-    Topics,
+    Balancing, BookKeeper, Cluster, Deduplication, Links, LoadManager, Network, Rates, Retention, Security, Shedding,
+    Splitting, Storage, Subscriptions, Topics,
 };
 use crate::source::Assignment;
 use crate::{Key, Origin, Problem, Problems, key};
@@ -60,6 +60,12 @@ pub struct Settings {
     pub links: Links,
     /// Which broker serves what.
     pub balancing: Balancing,
+    /// Load manager operation: sampling, intervals and timeouts.
+    pub load_manager: LoadManager,
+    /// When the leader moves bundles.
+    pub shedding: Shedding,
+    /// When bundles are split.
+    pub splitting: Splitting,
     /// Which topics there may be, who makes and removes them, and their bounds.
     pub topics: Topics,
     /// How messages get to consumers, and come back.
@@ -107,6 +113,9 @@ impl Settings {
         let cluster = Cluster::read(&texts, &mut problems);
         let links = Links::read(&texts, &mut problems);
         let balancing = Balancing::read(&texts, &mut problems);
+        let load_manager = LoadManager::read(&texts, &mut problems);
+        let shedding = Shedding::read(&texts, &mut problems);
+        let splitting = Splitting::read(&texts, &mut problems);
         let topics = Topics::read(&texts, &mut problems);
         let subscriptions = Subscriptions::read(&texts, &mut problems);
         let deduplication = Deduplication::read(&texts, &mut problems);
@@ -122,6 +131,10 @@ impl Settings {
         }
         if let (Some(links), Some(security)) = (&links, &security) {
             links.conflicts(security, &mut conflicts);
+        }
+        if let (Some(balancing), Some(load_manager), Some(shedding)) = (&balancing, &load_manager, &shedding) {
+            load_manager.conflicts(&mut conflicts);
+            shedding.conflicts(balancing, &mut conflicts);
         }
         if let Some(storage) = &storage {
             storage.conflicts(&mut conflicts);
@@ -141,6 +154,9 @@ impl Settings {
                 cluster: cluster?,
                 links: links?,
                 balancing: balancing?,
+                load_manager: load_manager?,
+                shedding: shedding?,
+                splitting: splitting?,
                 topics: topics?,
                 subscriptions: subscriptions?,
                 deduplication: deduplication?,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::load::Weights;
 
-/// What an operator can set. Names, units and defaults are Pulsar's; the one key of our own is marked.
+/// What an operator can set. Names, units and defaults are Pulsar's; keys of our own are marked.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Settings {
@@ -56,6 +56,8 @@ pub struct Settings {
     /// Weight the long-term rate of a candidate by its headroom when placing (`LeastLongTermMessageRate`). Our own key;
     /// `false` is the plain sum of rates.
     pub load_balancer_headroom_weighted_placement: bool,
+    /// Most moves of the Plerion policy in an hour; 0 for twice the number of bundles, and at least 120. Our own key.
+    pub load_balancer_max_moves_per_hour: u32,
 
     /// `ThresholdShedder`: how far above the average, in percent points, a broker may be.
     pub load_balancer_broker_threshold_shedder_percentage: f64,
@@ -146,6 +148,7 @@ impl Default for Settings {
             load_balancer_shedding_grace_period_minutes: 30,
             load_balancer_shedding_excluded_namespaces: BTreeSet::new(),
             load_balancer_headroom_weighted_placement: true,
+            load_balancer_max_moves_per_hour: 0,
             load_balancer_broker_threshold_shedder_percentage: 10.0,
             load_balancer_bundle_unload_min_throughput_threshold: 10.0,
             lower_boundary_shedding_enabled: false,

@@ -184,6 +184,21 @@ impl Kind for Factor {
     }
 }
 
+/// A finite number, for keys that a negative value disables.
+pub(crate) struct Real;
+
+impl Kind for Real {
+    type Value = f64;
+
+    fn parse(text: &str, _: Option<&RangeInclusive<i64>>) -> Option<f64> {
+        text.parse().ok().filter(|number: &f64| number.is_finite())
+    }
+
+    fn accepts(_: Option<&RangeInclusive<i64>>) -> String {
+        "a number, with or without a fraction".into()
+    }
+}
+
 /// Written in GiB with a fraction, kept in bytes; zero or less means none.
 pub(crate) struct Gigabytes;
 

@@ -8,6 +8,13 @@ use serde_json::Value;
 /// Keys of our own.
 const OURS: &[&str] = &[
     "loadBalancerHeadroomWeightedPlacement",
+    "loadBalancerCycleIntervalMillis",
+    "loadBalancerMaxConcurrentMoves",
+    "loadBalancerMaxMovesPerHour",
+    "loadManagerStrictClassName",
+    // Pulsar has these two after 4.0.7.
+    "loadBalancerOverrideBrokerNics",
+    "loadBalancerSheddingExcludedNamespaces",
     "dataDirectory",
     "ledgerStore",
     "listenOffLoopback",
