@@ -1,0 +1,8 @@
+//! The client against a scripted server.
+#![allow(clippy::unwrap_used)]
+
+mod backoff;
+mod calls;
+mod handlers;
+mod server;
+mod sessions;
