@@ -83,7 +83,9 @@ impl Topic {
         spawn_local(async move {
             let began = topic.context.clock.monotonic();
             let keeps_keyless = topic.context.settings().topics.compaction_keeps_keyless;
-            let latest = Latest::new(keeps_keyless, topic.overrides().resolver);
+            let max_message = usize::try_from(topic.context.settings().network.max_message_size).unwrap_or(usize::MAX);
+            let latest = Latest::new(keeps_keyless, topic.overrides().resolver)
+                .with_max_entry_bytes(max_message.min(log.longest_entry()));
             let outcome = compact(log, latest).await;
             let now = topic.context.clock.wall_ms();
             let figures = &mut *topic.compaction.borrow_mut();
@@ -155,7 +157,7 @@ async fn compact(log: ManagedLog, mut latest: Latest) -> Result<u64, Error> {
     })
     .await?;
     let mut compaction = log.begin_compaction().await?;
-    match copy(&log, horizon, &latest, &mut compaction).await {
+    match copy(&log, horizon, &mut latest, &mut compaction).await {
         Ok(removed) => compaction.finish(horizon).await.map(|()| removed).map_err(Error::from),
         Err(error) => {
             compaction.abandon().await;
@@ -164,7 +166,7 @@ async fn compact(log: ManagedLog, mut latest: Latest) -> Result<u64, Error> {
     }
 }
 
-async fn copy(log: &ManagedLog, end: Position, latest: &Latest, to: &mut Compaction) -> Result<u64, Error> {
+async fn copy(log: &ManagedLog, end: Position, latest: &mut Latest, to: &mut Compaction) -> Result<u64, Error> {
     let mut removed = 0;
     each(log, end, async |entry| {
         match latest.left(entry.position, &entry.bytes) {
@@ -177,7 +179,7 @@ async fn copy(log: &ManagedLog, end: Position, latest: &Latest, to: &mut Compact
     Ok(removed)
 }
 
-/// Visits every entry up to `end`. Those that are lost are passed over.
+/// Visits every entry up to `end`. Fails on one that cannot be read, unless the log is set to skip those.
 async fn each(
     log: &ManagedLog,
     end: Position,
@@ -185,15 +187,11 @@ async fn each(
 ) -> Result<(), Error> {
     let mut from = Position::EARLIEST;
     loop {
-        let entries = match log.read(from, end, ENTRIES, BYTES).await {
-            Ok(reading) => reading.entries,
-            Err(failure) if failure.is_retryable() => return Err(failure.into()),
-            Err(failure) => {
-                tracing::error!(log = %log.path(), %failure, "compaction passes over an entry");
-                from = failure.resume;
-                continue;
-            }
-        };
+        // The result could not be committed any more.
+        if let Some(error) = log.failure() {
+            return Err(error.into());
+        }
+        let entries = log.read(from, end, ENTRIES, BYTES).await?.entries;
         let Some(last) = entries.last() else { return Ok(()) };
         from = last.position.after();
         for entry in entries {

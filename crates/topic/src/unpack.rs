@@ -16,7 +16,7 @@ pub fn unpack<'a>(metadata: &MessageMetadata<'_>, body: &'a [u8]) -> Option<Cow<
         CompressionType::None => return Some(Cow::Borrowed(body)),
         CompressionType::Lz4 => lz4_flex::block::decompress(body, size).ok()?,
         CompressionType::Zlib => take(flate2::read::ZlibDecoder::new(body), size)?,
-        CompressionType::Zstd => take(ruzstd::decoding::StreamingDecoder::new(body).ok()?, size)?,
+        CompressionType::Zstd => take(zstd::Decoder::with_buffer(body).ok()?, size)?,
         CompressionType::Snappy => {
             let stated = snap::raw::decompress_len(body).ok().filter(|stated| *stated == size)?;
             let mut unpacked = vec![0; stated];
@@ -25,6 +25,21 @@ pub fn unpack<'a>(metadata: &MessageMetadata<'_>, body: &'a [u8]) -> Option<Cow<
         }
     };
     (unpacked.len() == size).then_some(Cow::Owned(unpacked))
+}
+
+/// Compresses a body as Pulsar clients do; `None` if the codec fails.
+pub(crate) fn pack(codec: CompressionType, body: &[u8]) -> Option<Cow<'_, [u8]>> {
+    Some(Cow::Owned(match codec {
+        CompressionType::None => return Some(Cow::Borrowed(body)),
+        CompressionType::Lz4 => lz4_flex::block::compress(body),
+        CompressionType::Zlib => {
+            let mut packed = Vec::new();
+            flate2::read::ZlibEncoder::new(body, flate2::Compression::default()).read_to_end(&mut packed).ok()?;
+            packed
+        }
+        CompressionType::Zstd => zstd::bulk::compress(body, zstd::DEFAULT_COMPRESSION_LEVEL).ok()?,
+        CompressionType::Snappy => snap::raw::Encoder::new().compress_vec(body).ok()?,
+    }))
 }
 
 /// Reads what should have `size` bytes.

@@ -124,6 +124,15 @@ pub fn put(metadata: &MessageMetadata, body: &[u8], out: &mut BytesMut) {
 /// What else the metadata says stays as it is, known here or not: of a field that is there twice the last one counts.
 pub fn put_unpacked(metadata: &[u8], body: &[u8], out: &mut BytesMut) {
     let unpacked = Unpacked { compression: Some(0), uncompressed_size: Some(body.len() as u32) };
+    put_amended(metadata, &unpacked, body, out);
+}
+
+/// Like [`put_unpacked`], for a body that is compressed with the codec that `metadata` names.
+pub fn put_repacked(metadata: &[u8], body: &[u8], uncompressed_size: u32, out: &mut BytesMut) {
+    put_amended(metadata, &Unpacked { compression: None, uncompressed_size: Some(uncompressed_size) }, body, out);
+}
+
+fn put_amended(metadata: &[u8], unpacked: &Unpacked, body: &[u8], out: &mut BytesMut) {
     put_checked(out, |out| {
         out.put_u32((metadata.len() + unpacked.encoded_len()) as u32);
         out.put_slice(metadata);

@@ -9,7 +9,7 @@ use plerion_wire::{MessageMetadata, Payload, batch, payload};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::Resolver;
-use crate::unpack::unpack;
+use crate::unpack::{pack, unpack};
 
 /// Knows the last message of each key, of those it was [shown](Self::see).
 ///
@@ -22,6 +22,10 @@ pub(super) struct Latest {
     incomplete: FxHashSet<u64>,
     keeps_keyless: bool,
     standing: Option<Standing>,
+    /// A batch that would grow beyond this size by being rewritten is kept whole.
+    max_entry_bytes: usize,
+    /// Keys with a superseded value in such a batch. Their later messages stay, or a deleted key would come back.
+    pinned: FxHashSet<(u64, u64)>,
 }
 
 /// The values of the last messages, where not every message takes the place of the one before.
@@ -62,9 +66,16 @@ impl Latest {
             hashers: [RandomState::new(), RandomState::new()],
             last: FxHashMap::default(),
             incomplete: FxHashSet::default(),
+            max_entry_bytes: usize::MAX,
+            pinned: FxHashSet::default(),
             keeps_keyless,
             standing: resolver.map(|resolver| Standing { resolver, values: FxHashMap::default() }),
         }
+    }
+
+    /// Limits the size to which a rewritten batch may grow.
+    pub(super) fn with_max_entry_bytes(self, max_entry_bytes: usize) -> Self {
+        Self { max_entry_bytes, ..self }
     }
 
     /// Takes note of the entry at `at`, which is after all that were noted before.
@@ -93,8 +104,8 @@ impl Latest {
         }
     }
 
-    /// What is to be left of the entry at `at`; nothing for none.
-    pub(super) fn left(&self, at: Position, entry: &Bytes) -> Option<Bytes> {
+    /// What is to be left of the entry at `at`; nothing for none. Entries must be visited in order.
+    pub(super) fn left(&mut self, at: Position, entry: &Bytes) -> Option<Bytes> {
         let whole = |stays: bool| stays.then(|| entry.clone());
         match content(entry) {
             Content::Marker => None,
@@ -112,17 +123,14 @@ impl Latest {
                 if staying.iter().all(|stays| *stays) || !staying.contains(&true) {
                     return whole(staying.contains(&true));
                 }
-                let mut left = BytesMut::new();
-                for (message, stays) in messages.iter().zip(staying) {
-                    if stays {
-                        message.put(&mut left);
-                    } else {
-                        batch::put_compacted_out(&mut left);
+                let limit = self.max_entry_bytes.max(entry.len());
+                let rewritten = rewrite(entry, metadata, &messages, &staying).filter(|left| left.len() <= limit);
+                if rewritten.is_none() {
+                    for key in messages.iter().filter_map(|message| message.partition_key) {
+                        self.pinned.insert(self.hash(key));
                     }
                 }
-                let mut rest = BytesMut::from(&entry[..payload::broker_entry_len(entry)]);
-                payload::put_unpacked(metadata, &left, &mut rest);
-                Some(rest.freeze())
+                rewritten.or_else(|| whole(true))
             }
         }
     }
@@ -144,8 +152,8 @@ impl Latest {
     }
 
     fn stays(&self, key: Option<&[u8]>, place: Place) -> bool {
-        match key {
-            Some(key) => self.last.get(&self.hash(key)) == Some(&place),
+        match key.map(|key| self.hash(key)) {
+            Some(key) => self.last.get(&key) == Some(&place) || self.pinned.contains(&key),
             None => self.keeps_keyless,
         }
     }
@@ -163,6 +171,22 @@ impl Standing {
         }
         stands
     }
+}
+
+/// Rewrites a batch with only the `staying` messages, compressed with the batch's own codec.
+fn rewrite(entry: &[u8], metadata: &[u8], messages: &[batch::SingleMessage<'_>], staying: &[bool]) -> Option<Bytes> {
+    let mut body = BytesMut::new();
+    for (message, stays) in messages.iter().zip(staying) {
+        if *stays {
+            message.put(&mut body);
+        } else {
+            batch::put_compacted_out(&mut body);
+        }
+    }
+    let packed = pack(MessageMetadata::peek(metadata).ok()?.compression()?, &body)?;
+    let mut rewritten = BytesMut::from(&entry[..payload::broker_entry_len(entry)]);
+    payload::put_repacked(metadata, &packed, u32::try_from(body.len()).ok()?, &mut rewritten);
+    Some(rewritten.freeze())
 }
 
 /// Whether a message on its own deletes its key.

@@ -1,11 +1,10 @@
 //! Where a topic ends, as its consumers ask.
 
 use plerion_subscription::{Layout, Position};
-use plerion_wire::proto::CompressionType;
 use plerion_wire::{MessageMetadata, Payload, batch};
 
 use super::Subscription;
-use crate::Error;
+use crate::{Error, unpack};
 
 /// The answer to a client that asks where the topic ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,10 +45,13 @@ impl Subscription {
     }
 }
 
-/// The index of the last message that compaction left in a batch. It leaves those that it looked into uncompressed.
+/// The index of the last message that compaction left in a batch.
 fn last_left(metadata: &MessageMetadata<'_>, body: &[u8]) -> Option<i32> {
-    let is_open = metadata.is_batch() && !metadata.encrypted && metadata.compression() == Some(CompressionType::None);
-    let messages = batch::messages(if is_open { body } else { &[] }).flatten();
+    if !metadata.is_batch() || metadata.encrypted {
+        return None;
+    }
+    let body = unpack(metadata, body)?;
+    let messages = batch::messages(&body).flatten();
     let left = messages.enumerate().filter(|(_, message)| !message.compacted_out).last();
     left.and_then(|(index, _)| i32::try_from(index).ok())
 }

@@ -29,9 +29,9 @@ fn entry(messages: &[&str], change: impl FnOnce(&mut proto::MessageMetadata)) ->
         }
     }
     change(&mut metadata);
-    if metadata.compression() == proto::CompressionType::Lz4 {
+    if metadata.compression() != proto::CompressionType::None {
         metadata.uncompressed_size = Some(body.len() as u32);
-        body = BytesMut::from(&lz4_flex::block::compress(&body)[..]);
+        body = BytesMut::from(&pack(metadata.compression(), &body).unwrap()[..]);
     }
     let mut entry = BytesMut::new();
     payload::put(&metadata, &body, &mut entry);
@@ -149,4 +149,28 @@ fn chunks_stay_together() {
     ];
     let left = compact(false, &entries);
     assert_eq!(left, [None, None, some(&["y0"]), some(&["1"]), some(&["y1"]), some(&["z0"]), some(&["w0"])]);
+}
+
+#[test]
+fn rewritten_batch_keeps_its_codec() {
+    use proto::CompressionType::{Lz4, Snappy, Zlib, Zstd};
+    let value = "x".repeat(20_000);
+    for codec in [Lz4, Zlib, Zstd, Snappy] {
+        let batch = entry(&["a=1", &format!("a={value}")], |metadata| metadata.set_compression(codec));
+        let (mut latest, at) = (Latest::new(false, None), Position::new(1, 0));
+        latest.see(at, &batch);
+        let left = latest.left(at, &batch).unwrap();
+        assert_eq!(values(&left), ["-", &value], "{codec:?}");
+        assert_eq!(crate::facts::metadata(&left).unwrap().compression(), Some(codec));
+        assert!(left.len() < 2_000, "{codec:?}: {} bytes", left.len());
+    }
+}
+
+#[test]
+fn batch_that_would_outgrow_the_limit_stays_whole_with_later_deletions() {
+    // Identical messages compress better than a mix of messages and placeholders.
+    let batch =
+        entry(&["a=1", "a=1", "a=1", "a=1", "b=1"], |metadata| metadata.set_compression(proto::CompressionType::Lz4));
+    let left = compact_by(Latest::new(false, None).with_max_entry_bytes(0), &[batch, plain(&["b="])]);
+    assert_eq!(left, [some(&["1"; 5]), some(&[""])]);
 }
