@@ -144,6 +144,15 @@ impl Registry {
         }
     }
 
+    /// Applies `autoSkipNonRecoverableData` to the open bundles.
+    pub(crate) fn set_skip_unreadable(&self, skip: bool) {
+        for slot in self.bundles.borrow().values() {
+            if let Slot::Open(bundle) = slot {
+                bundle.state_log.set_skip_unreadable(skip);
+            }
+        }
+    }
+
     /// How many topics are open.
     pub(crate) fn topic_count(&self) -> usize {
         self.topics.borrow().len()

@@ -226,6 +226,7 @@ impl Shard {
     /// Takes over settings that have changed.
     pub(crate) fn refresh_settings(&self) {
         let current = self.core.settings.current();
+        self.registry.set_skip_unreadable(current.storage.skip_unreadable);
         self.context.settings.replace(current.clone());
         self.settings.replace(current);
     }

@@ -162,7 +162,7 @@ pub(crate) fn topic(topic: &Topic, owner: &str) -> TopicStats {
         bytes_out_counter: ended.bytes.get() + subscriptions.values().map(|one| one.bytes_out_counter).sum::<u64>(),
         msg_out_counter: ended.messages.get() + subscriptions.values().map(|one| one.msg_out_counter).sum::<u64>(),
         average_msg_size: topic.published.average(),
-        storage_size: topic.log().map_or(0, |log| log.bytes()),
+        storage_size: topic.log().map_or(0, |log| log.bytes() + log.compacted().map_or(0, |ledger| ledger.bytes)),
         backlog_size: topic.backlog_bytes(),
         backlog_quota_limit_size: shown(quotas.size.map(|quota| quota.limit)),
         backlog_quota_limit_time: shown(quotas.age.map(|quota| quota.limit.as_secs())),

@@ -41,6 +41,11 @@ impl Compacted {
         owner: Epoch,
     ) -> Result<Self, Error> {
         let bytes = read_ledger(context, info.ledger, info.entries, owner).await?;
+        Self::decode(path, info, bytes)
+    }
+
+    /// Decodes the index of the ledger that `info` describes.
+    pub(crate) fn decode(path: &Arc<str>, info: CompactedInfo, bytes: Bytes) -> Result<Self, Error> {
         let corrupt = |why| Error::Corrupt { path: Arc::clone(path), why: Arc::from(format!("the compaction: {why}")) };
         let places = Places::decode(bytes).map_err(corrupt)?;
         if places.len() != info.entries {

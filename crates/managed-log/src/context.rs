@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use plerion_clock::SharedClock;
-use plerion_ledger::{LedgerId, LedgerStore};
+use plerion_ledger::{Entry, LedgerId, LedgerStore, ReadError};
 use plerion_metadata::MetadataStore;
 
 use crate::{Config, Error};
@@ -25,6 +25,26 @@ pub struct Context {
 }
 
 impl Context {
+    /// Reads the entries `first..=last`, stopping before an unreadable one. Fails only if the first cannot be read.
+    pub(crate) async fn read_intact(
+        &self,
+        ledger: LedgerId,
+        first: u64,
+        mut last: u64,
+        max_bytes: usize,
+    ) -> Result<Vec<Entry>, ReadError> {
+        loop {
+            match self.store.read(ledger, first, last, max_bytes).await {
+                Err(ReadError::Corrupt { entry, .. } | ReadError::NoEntry { entry, .. })
+                    if entry > first && entry <= last =>
+                {
+                    last = entry - 1;
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
     /// Deletes a ledger that was made for a row, unless the write of the row that names it happened or may have:
     /// nobody else could delete it.
     pub(crate) async fn keep_if_written(&self, ledger: LedgerId, written: &Result<(), Error>) {

@@ -167,3 +167,29 @@ impl ReadFailure {
         self.cause.is_retryable()
     }
 }
+
+impl Error {
+    /// Returns whether stored data is permanently corrupt or missing.
+    pub(crate) fn is_data_loss(&self) -> bool {
+        match self {
+            Self::Corrupt { .. } | Self::Ledger(plerion_ledger::Error::NoLedger(_)) => true,
+            Self::Read(error) => !error.is_retryable(),
+            _ => false,
+        }
+    }
+
+    /// Decides whether the topic at `path` may open although reading `what` failed with this error: only if the data
+    /// is permanently lost and the operator chose to `skip` such data.
+    pub(crate) fn tolerate(self, skip: bool, path: &Arc<str>, what: &str) -> Result<(), Self> {
+        if !self.is_data_loss() {
+            return Err(self);
+        }
+        if skip {
+            tracing::error!(log = %path, error = %self, "failed to read {what}; opening the topic without it");
+            return Ok(());
+        }
+        let cause = if let Self::Corrupt { why, .. } = &self { why.to_string() } else { self.to_string() };
+        let remedy = "restore it, or set autoSkipNonRecoverableData=true to continue without it";
+        Err(Self::Corrupt { path: Arc::clone(path), why: format!("failed to read {what}: {cause}; {remedy}").into() })
+    }
+}

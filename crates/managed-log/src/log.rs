@@ -69,7 +69,7 @@ pub trait SnapshotSource {
 #[derive(Clone)]
 pub struct ManagedLog {
     inner: Rc<Inner>,
-    compacted: Cell<bool>,
+    scope: Cell<view::Scope>,
 }
 
 struct Inner {
@@ -82,8 +82,8 @@ struct Inner {
     tail: RefCell<Tail>,
     /// The ledger being written to.
     current: Cell<Option<LedgerId>>,
-    /// What compaction left, if it can be read.
-    compacted: RefCell<Option<Rc<Compacted>>>,
+    /// Indexes of compacted ledgers: the one that the record references, and any whose commit has an unknown outcome.
+    indexes: RefCell<Vec<Rc<Compacted>>>,
     cursors: RefCell<BTreeMap<Rc<str>, cursors::Cursor>>,
     /// The state of the deduplication as last recorded.
     dedup: RefCell<Option<Bytes>>,
@@ -103,6 +103,8 @@ struct Inner {
     checkpointing: Mutex<()>,
     scratch: RefCell<Vec<Entry>>,
     skipped: Cell<u64>,
+    /// Skipped entries since the last call of [`ManagedLog::take_skipped`].
+    unreported: Cell<u64>,
 }
 
 /// Whether the log has come to an end, and how.
@@ -241,7 +243,7 @@ impl Member for Inner {
     }
 
     fn log(self: Rc<Self>) -> Option<ManagedLog> {
-        Some(ManagedLog { inner: self, compacted: Cell::default() })
+        Some(ManagedLog { inner: self, scope: Cell::default() })
     }
 
     fn state_log_failed(self: Rc<Self>, error: &Error) {

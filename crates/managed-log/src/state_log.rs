@@ -78,6 +78,8 @@ struct Inner {
     entered: Cell<u64>,
     pending: RefCell<HashMap<Arc<str>, members::Pending>>,
     compacting: Cell<bool>,
+    /// The current value of [`Config::skip_unreadable`](crate::Config::skip_unreadable).
+    skip_unreadable: Cell<bool>,
     /// The size of the open ledger at which the next compaction begins.
     compact_at: Cell<u64>,
     /// Changes wait for a decision who is to go on.
@@ -112,6 +114,15 @@ impl StateLog {
     pub async fn begin(context: Context, path: &str, owner: Epoch) -> Result<Self, Error> {
         let inner = open::begin(context, Arc::from(path), owner).await?;
         Ok(Self { inner })
+    }
+
+    /// Changes [`Config::skip_unreadable`](crate::Config::skip_unreadable) for the bundle and all its topics.
+    pub fn set_skip_unreadable(&self, skip: bool) {
+        self.inner.skip_unreadable.set(skip);
+    }
+
+    pub(crate) fn skips_unreadable(&self) -> bool {
+        self.inner.skip_unreadable.get()
     }
 
     /// The term of the owner who opened the log.
@@ -234,6 +245,7 @@ impl Inner {
             entered: Cell::default(),
             pending: pending.into(),
             compacting: false.into(),
+            skip_unreadable: context.config.skip_unreadable.into(),
             compact_at: context.config.state_log_bytes.into(),
             held: false.into(),
             shut: false.into(),

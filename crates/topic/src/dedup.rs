@@ -26,8 +26,6 @@ pub(crate) struct Deduplication {
     record: Option<Bytes>,
     /// Entries stored since the marks were recorded.
     unrecorded: u64,
-    /// The last entry whose marks are known to be durable without it.
-    saved: Option<Position>,
 }
 
 impl Deduplication {
@@ -153,14 +151,7 @@ impl Topic {
                 log.record_dedup(recovery.snapshot(next.before(), most).into())?;
                 (unrecorded, recorded) = (0, Instant::now());
             }
-            let entries = match log.read(next, last, PAGE.0, PAGE.1).await {
-                Ok(reading) => reading.entries,
-                Err(failure) if failure.is_retryable() => return Err(failure.into()),
-                Err(failure) => {
-                    from = failure.resume;
-                    continue;
-                }
-            };
+            let entries = log.read(next, last, PAGE.0, PAGE.1).await?.entries;
             for entry in &entries {
                 if let Some(metadata) = facts::metadata(&entry.bytes) {
                     recovery.replay(metadata.producer_name, sequence(&metadata, None));
@@ -201,23 +192,15 @@ impl Topic {
         }
     }
 
-    /// Makes the marks durable that messages carry which are about to be deleted. Gives the last message that may go: all
-    /// may without deduplication, none while its marks are being read.
-    ///
-    /// # Errors
-    /// What the state log says.
-    pub(crate) async fn save_deduplication(&self) -> Result<Option<Position>, Error> {
-        let Some(log) = self.log.as_ref().filter(|_| self.deduplicates()) else { return Ok(None) };
+    /// Records the marks ahead of a trim, which makes them durable before it deletes anything. Returns the last entry that
+    /// may be deleted: `None` without deduplication, and no entry while the marks are being recovered.
+    pub(crate) fn prepare_deduplication_for_trim(&self) -> Option<Position> {
+        let log = self.log.as_ref().filter(|_| self.deduplicates())?;
         if !self.knows_duplicates() {
-            return Ok(Some(Position::EARLIEST));
+            return Some(Position::EARLIEST);
         }
-        let last = log.last();
-        if self.dedup.borrow().saved != Some(last) {
-            self.record_deduplication();
-            log.flush().await?;
-            self.dedup.borrow_mut().saved = Some(last);
-        }
-        Ok(Some(last))
+        self.record_deduplication();
+        Some(log.last())
     }
 
     fn deduplication_record(&self) -> Option<Bytes> {

@@ -157,7 +157,7 @@ impl Topic {
     pub async fn trim(self: &Rc<Self>, retention: Retention) -> Result<(), Error> {
         let Some(log) = &self.log else { return Ok(()) };
         // Marks are recovered from the messages that came after they were last recorded.
-        let marked = self.save_deduplication().await?;
+        let marked = self.prepare_deduplication_for_trim();
         let counted = self.save_count().await?;
         let slowest = self
             .subscriptions()

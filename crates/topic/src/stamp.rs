@@ -75,9 +75,9 @@ impl Topic {
                     count = count.max(index.map_or(0, |index| index + 1));
                     break;
                 }
-                Err(failure) if failure.is_retryable() => return Err(failure.into()),
-                // It is lost, and its number with it.
-                _ => last = log.previous_position(at),
+                Err(failure) => return Err(failure.into()),
+                // The log has skipped it as lost, and its number with it.
+                Ok(_) => last = log.previous_position(at),
             }
         }
         // Somebody else may have found out meanwhile, and published.

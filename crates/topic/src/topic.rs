@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use plerion_managed_log::{LogSink, ManagedLog, OpenMode, Opened, RecoveredCursor, SnapshotSource};
 use plerion_resources::names::TopicName;
-use plerion_subscription::{Cursor, Layout as _, delayed, dispatcher};
+use plerion_subscription::{Cursor, delayed, dispatcher};
 use tokio::sync::Mutex;
 
 use crate::compaction::CompactionFigures;
@@ -94,6 +94,8 @@ impl Topic {
         name: TopicName,
         opened: Opened,
     ) -> Result<Rc<Self>, Error> {
+        // Only an attached consumer narrows what its subscription reads.
+        opened.log.read_retained();
         let topic = Rc::new(Self::new(context, name, Some(bundle.clone()), Some(opened.log.clone())));
         let sink: Weak<Self> = Rc::downgrade(&topic);
         opened.log.attach(sink.clone(), sink);
@@ -151,12 +153,9 @@ impl Topic {
             cursor: recovered.name.clone(),
             cause,
         })?;
-        // Who reads what compaction left may be where the log itself has nothing any more.
-        let log = log.clone();
-        log.read_compacted(cursor.mark_delete() < log.first().before());
-        // What compaction left may not be loaded yet, and is not to count as consumed.
+        // A standby may not have loaded the compacted ledger yet, which must not count as consumed.
         if log.compacted().is_none() {
-            cursor.trim(&log);
+            cursor.trim(log);
         }
         let name: Arc<str> = recovered.name.into();
         let parts = Parts {
@@ -166,7 +165,7 @@ impl Topic {
             cursor,
             kind: dispatcher::Kind::Exclusive,
         };
-        self.subscriptions.borrow_mut().insert(name, Subscription::new(self, &log, parts));
+        self.subscriptions.borrow_mut().insert(name, Subscription::new(self, log, parts));
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+use bytes::Bytes;
 use plerion_ledger::{AppendError, AppendSink, Body, LedgerWriter};
 use plerion_metadata::Durability;
 use plerion_subscription::Position;
@@ -10,7 +11,6 @@ use tokio::sync::Notify;
 use tokio::task::spawn_local;
 
 use super::end::to_the_end;
-use super::open::load_compacted;
 use super::{Inner, ManagedLog};
 use crate::compacted::{Compacted, CompactedInfo, Places};
 use crate::{Error, topic_state};
@@ -46,23 +46,53 @@ impl ManagedLog {
 }
 
 impl ManagedLog {
-    /// Reads what a compaction left by another owner, whose row this log follows, if that is not what it has.
-    pub(crate) fn follow_compaction(&self) {
+    /// Returns whether the index of the compacted ledger is in memory, if there is such a ledger. A log must not be
+    /// served without it: it would read as if its compacted part were empty.
+    pub(crate) fn has_index(&self) -> bool {
+        self.compacted().is_none() || self.inner.index().is_some()
+    }
+
+    /// Encodes the index of the compacted ledger for a standby.
+    pub(crate) fn encode_index(&self) -> Option<Bytes> {
+        Some(self.inner.index()?.places.encode())
+    }
+
+    /// Gives a standby the index that its record references: the one that the owner `sent`, or else the stored one,
+    /// which is loaded in the background.
+    pub(crate) fn follow_compaction(&self, sent: Option<Bytes>) -> Result<(), Error> {
+        let Some(info) = self.compacted().filter(|_| !self.has_index()) else { return Ok(()) };
         let inner = Rc::clone(&self.inner);
-        let wanted = inner.row.get().compacted;
-        let current = inner.compacted.borrow().as_ref().map(|compacted| compacted.info);
-        if wanted == current {
-            return;
+        if let Some(sent) = sent {
+            inner.adopt_index(Compacted::decode(&inner.path, info, sent)?);
+            return Ok(());
         }
         spawn_local(async move {
-            let owner = inner.state_log().owner();
-            match load_compacted(&inner.context, &inner.path, wanted, owner).await {
-                Ok(compacted) if inner.row.get().compacted == wanted => drop(inner.compacted.replace(compacted)),
-                // The next one is being read already.
-                Ok(_) => {}
-                Err(error) => tracing::warn!(log = %inner.path, %error, "what compaction left is not read"),
+            match Compacted::load(&inner.context, &inner.path, info, inner.state_log().owner()).await {
+                Ok(index) => inner.adopt_index(index),
+                Err(error) => {
+                    tracing::warn!(log = %inner.path, %error, "failed to preload the compacted ledger");
+                }
             }
         });
+        Ok(())
+    }
+}
+
+impl Inner {
+    /// Returns the index of the compacted ledger that the record references.
+    pub(super) fn index(&self) -> Option<Rc<Compacted>> {
+        let info = self.row.get().compacted?;
+        self.indexes.borrow().iter().find(|index| index.info == info).cloned()
+    }
+
+    fn adopt_index(&self, index: Compacted) {
+        self.indexes.borrow_mut().push(Rc::new(index));
+        self.drop_stale_indexes();
+    }
+
+    /// Must not be called while a write of the record has an unknown outcome.
+    fn drop_stale_indexes(&self) {
+        self.indexes.replace(self.index().into_iter().collect());
     }
 }
 
@@ -100,6 +130,9 @@ impl Compaction {
                 let _turn = log.turn.lock().await;
                 log.check()?;
                 let replace = |row: &mut crate::row::TopicRow| {
+                    // Earlier writes are resolved by now. This one may take effect even if it reports an error.
+                    log.drop_stale_indexes();
+                    log.indexes.borrow_mut().push(Rc::new(Compacted { info, places }));
                     row.doomed.extend(row.compacted.replace(info).map(|before| before.ledger));
                 };
                 log.row.update(Durability::Synced, replace).await
@@ -107,7 +140,7 @@ impl Compaction {
             let written = written.await;
             log.context.keep_if_written(info.ledger, &written).await;
             log.written(written)?;
-            log.compacted.replace(Some(Rc::new(Compacted { info, places })));
+            log.drop_stale_indexes();
             log.row.delete_doomed(&*log.context.store).await;
             Ok(())
         })

@@ -98,6 +98,8 @@ impl Inner {
             Some(error) => Err(error),
         };
         let saved = self.save().await;
+        // A write that is still in flight would fence the next handle.
+        let _idle = self.row.hold().await;
         self.leave();
         sealed.and(saved)
     }
@@ -146,6 +148,7 @@ impl Inner {
     /// Ends the handle and leaves the state log.
     pub(super) fn leave(self: &Rc<Self>) {
         self.end.replace(End::Failed(Error::Closed));
+        self.row.give_up();
         self.tail.borrow_mut().clear();
         self.current.set(None);
         self.membership.take();

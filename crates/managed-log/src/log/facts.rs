@@ -97,7 +97,7 @@ impl ManagedLog {
         };
         let first = |ledgers: &[LedgerInfo]| ledgers.partition_point(|ledger| ledger.last() <= position);
         let ledgers = self.ledgers();
-        ledgers[first(&ledgers)..].iter().map(after).sum()
+        ledgers[first(&ledgers)..].iter().map(after).sum::<u64>() + self.compacted_bytes_after(position)
     }
 
     /// The ledgers, ascending, the open one as far as it is confirmed.

@@ -92,7 +92,6 @@ impl ManagedLog {
     pub(crate) fn give_up(&self) -> Option<(Box<dyn LedgerWriter>, End)> {
         let end = self.end();
         let writer = self.inner.tail.borrow_mut().begin_switch();
-        self.inner.row.give_up();
         self.inner.leave();
         writer.zip(end)
     }
@@ -230,9 +229,11 @@ impl ManagedLog {
             sealed.push(found);
         }
         if !sealed.is_empty() {
+            // Recovery repeats a seal that a crash forgets, but an empty ledger is deleted next.
+            let deletes = sealed.iter().any(|ledger| ledger.entries == 0);
+            let durability = if deletes { Durability::Synced } else { Durability::Eventual };
             let seal = |row: &mut TopicRow| sealed.into_iter().for_each(|sealed| row.seal(sealed));
-            // Whatever a crash forgets of this, recovery finds again.
-            let written = inner.row.update(Durability::Eventual, seal).await;
+            let written = inner.row.update(durability, seal).await;
             inner.written(written)?;
             inner.row.delete_doomed(&*inner.context.store).await;
         }

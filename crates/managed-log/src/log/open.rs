@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use plerion_ledger::{Closed, Epoch};
+use plerion_ledger::Closed;
 use plerion_metadata::Durability;
 
 use super::cursors::Cursor;
@@ -15,10 +15,11 @@ use crate::compacted::Compacted;
 use crate::row::{Cas, LedgerInfo, Stored, TopicRow};
 use crate::state_log::Membership;
 use crate::topic_state::TopicState;
-use crate::{CompactedInfo, Context, Error, StateLog, topic_state};
+use crate::{CompactedInfo, Error, StateLog, topic_state};
 
 /// How often a topic is claimed anew that an earlier owner still writes to.
 const ATTEMPTS: usize = 4;
+const EMPTY: Closed = Closed { last: None, length: 0 };
 
 /// What to do about a topic that is not there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,17 +48,18 @@ pub(super) async fn open(state_log: &StateLog, path: &str, mode: OpenMode) -> Re
     let (context, owner) = (state_log.context().clone(), state_log.owner());
     let path: Arc<str> = Arc::from(path);
     let (membership, changes) = state_log.join(&path).await?;
-    let (row, created) = claim(&context, &path, mode, &membership, owner).await?;
+    let (row, created) = claim(state_log, &path, mode, &membership).await?;
     membership.witness(row.get().checkpoint.sequence);
     row.delete_doomed(&*context.store).await;
     let checkpoint = row.get().checkpoint.clone();
-    let state = topic_state::recover(&context, &path, &checkpoint, owner, changes).await?;
+    let state =
+        topic_state::recover(&context, &path, &checkpoint, owner, changes, state_log.skips_unreadable()).await?;
     let compacted = row.get().compacted;
-    let compacted = load_compacted(&context, &path, compacted, owner).await?;
+    let compacted = load_compacted(state_log, &path, compacted).await?;
     // While the bundle is being moved or split it is open whether this log will go on. Nothing is waited for after this.
     state_log.admission().await?;
     let opened = assemble(state_log, membership, path, row, state, created)?;
-    opened.log.inner.compacted.replace(compacted);
+    opened.log.inner.indexes.borrow_mut().extend(compacted);
     Ok(opened)
 }
 
@@ -91,7 +93,7 @@ pub(crate) fn assemble(
         spans: spans.into(),
         tail: Default::default(),
         current: None.into(),
-        compacted: Default::default(),
+        indexes: Default::default(),
         cursors: held.into(),
         dedup: state.dedup.clone().into(),
         sink: Default::default(),
@@ -105,29 +107,30 @@ pub(crate) fn assemble(
         checkpointing: Default::default(),
         scratch: Default::default(),
         skipped: 0.into(),
+        unreported: 0.into(),
     });
     if let Some(membership) = &*inner.membership.borrow() {
         let member = Rc::downgrade(&inner);
         membership.enter(member)?;
     }
-    Ok(Opened { log: ManagedLog { inner, compacted: false.into() }, created, cursors, dedup: state.dedup })
+    Ok(Opened { log: ManagedLog { inner, scope: Default::default() }, created, cursors, dedup: state.dedup })
 }
 
 /// Makes the topic that of `owner`, and makes it if it is not there; gives its row, and whether it was made.
 async fn claim(
-    context: &Context,
+    state_log: &StateLog,
     path: &Arc<str>,
     mode: OpenMode,
     membership: &Membership,
-    owner: Epoch,
 ) -> Result<(Cas<TopicRow>, bool), Error> {
+    let (context, owner) = (state_log.context(), state_log.owner());
     let mut attempts = 0;
     loop {
         if let Some(row) = Cas::<TopicRow>::load(&context.metadata, path).await? {
             if row.get().had_synced_write() {
                 row.assume_durable();
             }
-            match fence(context, path, &row, owner).await {
+            match fence(state_log, path, &row).await {
                 // An earlier owner has written it meanwhile, and may have begun another ledger.
                 Err(Error::Fenced { .. }) if attempts < ATTEMPTS => attempts += 1,
                 outcome => return outcome.map(|()| (row, false)),
@@ -150,27 +153,23 @@ async fn claim(
     }
 }
 
-/// Finds what compaction left. If that is lost, the topic reads as if it had never been compacted.
-pub(super) async fn load_compacted(
-    context: &Context,
+/// Loads the index of the compacted ledger. If it is lost and may be skipped, the topic reads as never compacted.
+async fn load_compacted(
+    state_log: &StateLog,
     path: &Arc<str>,
     info: Option<CompactedInfo>,
-    owner: Epoch,
 ) -> Result<Option<Rc<Compacted>>, Error> {
     let Some(info) = info else { return Ok(None) };
-    match Compacted::load(context, path, info, owner).await {
+    match Compacted::load(state_log.context(), path, info, state_log.owner()).await {
         Ok(compacted) => Ok(Some(Rc::new(compacted))),
-        Err(error) if error.is_retryable() => Err(error),
-        Err(error) => {
-            tracing::error!(log = %path, %error, "what compaction left cannot be read");
-            Ok(None)
-        }
+        Err(error) => error.tolerate(state_log.skips_unreadable(), path, "the compacted ledger").map(|()| None),
     }
 }
 
 /// Shuts earlier owners out: of the ledgers they left open by recovering them, and of the row by a new owner's write, which tells how
 /// those end.
-async fn fence(context: &Context, path: &Arc<str>, row: &Cas<TopicRow>, owner: Epoch) -> Result<(), Error> {
+async fn fence(state_log: &StateLog, path: &Arc<str>, row: &Cas<TopicRow>) -> Result<(), Error> {
+    let (context, owner) = (state_log.context(), state_log.owner());
     let stored = row.get().owner;
     if stored > owner {
         return Err(Error::StaleOwner { path: Arc::clone(path), stored, own: owner });
@@ -192,8 +191,16 @@ async fn fence(context: &Context, path: &Arc<str>, row: &Cas<TopicRow>, owner: E
     for id in claimed.open_ledgers() {
         let closed = match context.store.recover(id, owner).await {
             Ok(closed) => closed,
-            // Nothing was confirmed in a ledger that did not live to be found.
-            Err(plerion_ledger::Error::NoLedger(_)) => Closed { last: None, length: 0 },
+            // An aborted move deletes the ledger it prepared before the record stops referencing it.
+            Err(plerion_ledger::Error::NoLedger(_)) if row.get().next == Some(id) => EMPTY,
+            Err(missing @ plerion_ledger::Error::NoLedger(_)) => {
+                // The previous owner may have sealed and trimmed it since the record was read.
+                if row.stored().await?.is_none_or(|stored| stored != *row.get()) {
+                    return Err(Error::Fenced { path: Arc::clone(path) });
+                }
+                Error::from(missing).tolerate(state_log.skips_unreadable(), path, "an open ledger")?;
+                EMPTY
+            }
             Err(error) => return Err(error.into()),
         };
         sealed.push(LedgerInfo::sealed(id, closed, context.clock.wall_ms()));

@@ -43,10 +43,10 @@ pub struct Reading {
 }
 
 /// Some entries of one ledger.
-pub(super) struct Part {
-    pub(super) ledger: LedgerId,
-    pub(super) first: u64,
-    pub(super) last: u64,
+struct Part {
+    ledger: LedgerId,
+    first: u64,
+    last: u64,
 }
 
 impl ManagedLog {
@@ -61,7 +61,7 @@ impl ManagedLog {
         max_bytes: usize,
         out: &mut Vec<LogEntry>,
     ) -> ReadStatus {
-        if self.begins_compacted(from) {
+        if self.prefix_at(from).is_some() {
             return ReadStatus::Miss { next: from };
         }
         let inner = &self.inner;
@@ -95,44 +95,71 @@ impl ManagedLog {
         max_entries: usize,
         max_bytes: usize,
     ) -> Result<Reading, ReadFailure> {
-        let inner = &self.inner;
-        let mut reading = Reading { entries: Vec::new(), status: ReadStatus::Complete };
+        let mut entries = Vec::new();
         let mut budget = Budget { entries: max_entries, bytes: max_bytes, taken: false };
         let mut from = from;
-        if self.begins_compacted(from) {
-            let entries = inner.read_left(from, to, max_entries, max_bytes).await?;
-            if let Some(last) = entries.last() {
-                let next = last.position.after();
+        // A compaction or a trim may commit during any read, so each step looks up where `from` is stored now.
+        while let Some(next) = self.ceiling(from).filter(|next| *next <= to) {
+            if budget.is_spent() {
                 return Ok(Reading { entries, status: ReadStatus::Limited { next } });
             }
-            from = self.compacted().map_or(from, |compacted| compacted.horizon.after().max(from));
-        }
-        while let Some((next, part)) = inner.part(from, to, budget.entries) {
-            if budget.is_spent() {
-                reading.status = ReadStatus::Limited { next };
-                break;
-            }
-            match inner.read_part(&part, budget.bytes).await {
-                Ok(mut entries) => {
-                    from = take(part.ledger, &mut entries, &mut budget, &mut reading.entries).unwrap_or(next);
+            match self.read_step(next, to, &mut budget, &mut entries).await {
+                Ok(resume) => from = resume,
+                Err(failure) if !failure.is_retryable() && self.inner.state_log().skips_unreadable() => {
+                    self.skip(&failure);
+                    from = failure.resume;
                 }
-                // Trimmed meanwhile.
-                Err(_) if !inner.spans.borrow().contains(next) => {}
-                Err(cause) => {
-                    let failure = ReadFailure { position: next, resume: resume(next, &cause), cause };
-                    if !failure.is_retryable() && inner.context.config.skip_unreadable {
-                        inner.skip(&failure);
-                        from = failure.resume;
-                    } else if reading.entries.is_empty() {
-                        return Err(failure);
-                    } else {
-                        reading.status = ReadStatus::Limited { next };
-                        break;
-                    }
-                }
+                Err(failure) if entries.is_empty() => return Err(failure),
+                Err(_) => return Ok(Reading { entries, status: ReadStatus::Limited { next } }),
             }
         }
-        Ok(reading)
+        Ok(Reading { entries, status: ReadStatus::Complete })
+    }
+
+    /// Returns how many lost entries reads have skipped since the last call.
+    pub fn take_skipped(&self) -> u64 {
+        self.inner.unreported.take()
+    }
+
+    /// Reads from the ledger that holds the entry at `next`, and returns where to continue.
+    async fn read_step(
+        &self,
+        next: Position,
+        to: Position,
+        budget: &mut Budget,
+        out: &mut Vec<LogEntry>,
+    ) -> Result<Position, ReadFailure> {
+        let inner = &self.inner;
+        if let Some(prefix) = self.prefix_at(next) {
+            let entries = match inner.read_prefix(&prefix, next, to, budget.entries, budget.bytes).await {
+                // A later compaction has deleted that ledger.
+                Err(_) if self.compacted() != Some(prefix.index.info) => return Ok(next),
+                entries => entries?,
+            };
+            let resume = entries.last().map_or(next, |last| last.position.after());
+            out.extend(entries.into_iter().inspect(|entry| budget.spend(entry.bytes.len())));
+            return Ok(resume);
+        }
+        let Some((_, part)) = inner.part(next, to, budget.entries) else { return Ok(next.after()) };
+        match inner.context.read_intact(part.ledger, part.first, part.last, budget.bytes).await {
+            Ok(mut entries) => Ok(take(part.ledger, &mut entries, budget, out).unwrap_or(next)),
+            Err(cause) => {
+                inner.forget_trimmed();
+                let is_trimmed = !inner.spans.borrow().contains(next);
+                if is_trimmed {
+                    Ok(next)
+                } else {
+                    Err(ReadFailure { position: next, resume: resume(next, &cause), cause })
+                }
+            }
+        }
+    }
+
+    fn skip(&self, failure: &ReadFailure) {
+        let (inner, count) = (&self.inner, self.count(failure.position, failure.resume.before()));
+        inner.skipped.set(inner.skipped.get() + count);
+        inner.unreported.set(inner.unreported.get() + count);
+        tracing::error!(log = %inner.path, error = %failure, entries = count, "skipping unreadable entries");
     }
 }
 
@@ -149,29 +176,6 @@ impl Inner {
         let last = last.cast_unsigned().min(limit);
         Some((next, Part { ledger: LedgerId(next.ledger.cast_unsigned()), first, last }))
     }
-
-    pub(super) async fn read_part(
-        &self,
-        part: &Part,
-        max_bytes: usize,
-    ) -> Result<Vec<plerion_ledger::Entry>, ReadError> {
-        let store = &self.context.store;
-        match store.read(part.ledger, part.first, part.last, max_bytes).await {
-            Err(ReadError::Corrupt { entry, .. } | ReadError::NoEntry { entry, .. })
-                if entry > part.first && entry <= part.last =>
-            {
-                store.read(part.ledger, part.first, entry - 1, max_bytes).await
-            }
-            outcome => outcome,
-        }
-    }
-
-    fn skip(&self, failure: &ReadFailure) {
-        let count =
-            self.spans.borrow().count(failure.position, Position { entry: failure.resume.entry - 1, ..failure.resume });
-        self.skipped.set(self.skipped.get() + count);
-        tracing::error!(log = %self.path, error = %failure, entries = count, "passing over lost entries");
-    }
 }
 
 /// What a read may still take.
@@ -182,6 +186,12 @@ struct Budget {
 }
 
 impl Budget {
+    fn spend(&mut self, bytes: usize) {
+        self.entries = self.entries.saturating_sub(1);
+        self.bytes = self.bytes.saturating_sub(bytes);
+        self.taken = true;
+    }
+
     fn is_spent(&self) -> bool {
         self.entries == 0 || (self.taken && self.bytes == 0)
     }
@@ -196,9 +206,7 @@ fn take(
 ) -> Option<Position> {
     let mut next = None;
     for plerion_ledger::Entry { id, bytes } in entries.drain(..) {
-        budget.entries = budget.entries.saturating_sub(1);
-        budget.bytes = budget.bytes.saturating_sub(bytes.len());
-        budget.taken = true;
+        budget.spend(bytes.len());
         let position = Position::new(ledger.0.cast_signed(), id.cast_signed());
         next = Some(Position::new(position.ledger, position.entry + 1));
         out.push(LogEntry { position, bytes });

@@ -21,12 +21,11 @@ impl ManagedLog {
         publish_time_of: impl Fn(&Bytes) -> Option<u64>,
     ) -> Result<Option<Position>, ReadFailure> {
         let spans = self.inner.spans.borrow().clone();
-        let in_place = self.in_place();
-        let (left, horizon) =
-            in_place.as_ref().map_or((0, Position::EARLIEST), |one| (one.places.len(), one.info.horizon));
+        let in_place = self.prefix();
+        let (left, horizon) = in_place.as_ref().map_or((0, Position::EARLIEST), |one| (one.rank(one.end), one.end));
         let nth = |index: u64| match index.checked_sub(left) {
             Some(index) => spans.after_n(horizon, index + 1),
-            None => in_place.as_ref().and_then(|one| one.places.at(index)).unwrap_or(horizon),
+            None => in_place.as_ref().and_then(|one| one.at(index)).unwrap_or(horizon),
         };
         let (mut before, mut end) = (0, left + spans.count(horizon.after(), spans.last()));
         while before < end {

@@ -38,11 +38,21 @@ impl ManagedLog {
 
 impl Inner {
     async fn trim(self: &Rc<Self>, slowest: Option<Position>, retention: Retention) -> Result<Trimmed, Error> {
-        self.check()?;
-        self.seal_idle(slowest, retention).await?;
+        let turn = self.turn.lock().await;
+        match self.failure() {
+            None => self.seal_idle(slowest, retention).await?,
+            // A full disk fails the log, and trimming is what makes room again.
+            Some(error @ (Error::Append(_) | Error::Ledger(_))) if error.is_retryable() => {}
+            Some(error) => return Err(error),
+        }
         let (now_ms, total) = (self.context.clock.wall_ms(), self.bytes());
         if removable(&self.row.get().ledgers, slowest, retention, total, now_ms) == 0 {
             return Ok(Trimmed::default());
+        }
+        // Recovery replays the entries after the last durable deduplication snapshot. The snapshot goes into the record
+        // because a full disk may reject writes to the state log.
+        if self.dedup.borrow().is_some() {
+            self.save().await?;
         }
         let mut trimmed = Trimmed::default();
         let mut up_to = None;
@@ -60,18 +70,23 @@ impl Inner {
                 row.trimmed = up_to.or(row.trimmed);
             })
             .await;
+        drop(turn);
         self.written(written)?;
-        if let Some(last) = up_to {
-            self.spans.borrow_mut().remove_to(last.ledger);
-            self.row.delete_doomed(&*self.context.store).await;
-        }
+        self.forget_trimmed();
+        self.row.delete_doomed(&*self.context.store).await;
         Ok(trimmed)
     }
 
-    /// Seals the open ledger if it is old, or if all of it could be deleted at once and that is worth it.
+    /// Drops the positions that the record has trimmed, including by a write whose outcome was unknown at first.
+    pub(super) fn forget_trimmed(&self) {
+        if let Some(last) = self.row.get().trimmed {
+            self.spans.borrow_mut().remove_to(last.ledger);
+        }
+    }
+
+    /// Seals the open ledger if it is old, or if all of it could be deleted at once and that is worth it. To be called with
+    /// the turn held.
     async fn seal_idle(self: &Rc<Self>, slowest: Option<Position>, retention: Retention) -> Result<(), Error> {
-        let _turn = self.turn.lock().await;
-        self.check()?;
         let wanted = {
             let (tail, config) = (self.tail.borrow(), &self.context.config);
             let open = tail.open();

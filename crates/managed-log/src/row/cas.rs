@@ -42,7 +42,7 @@ pub(crate) struct Cas<T> {
     /// Doomed ledgers that are deleted; the next write of the row leaves them out.
     gone: RefCell<Vec<LedgerId>>,
     turn: Arc<Mutex<()>>,
-    /// The row belongs to somebody else now.
+    /// The record is deleted, or belongs to the next handle or owner.
     given_up: Cell<bool>,
 }
 
@@ -204,7 +204,7 @@ impl<T: Stored> Cas<T> {
     }
 
     fn check(&self) -> Result<(), Error> {
-        if self.given_up.get() { Err(self.fenced()) } else { Ok(()) }
+        if self.given_up.get() { Err(Error::Closed) } else { Ok(()) }
     }
 
     /// Finds out whether the write whose outcome is unknown, if there is one, happened.

@@ -119,7 +119,8 @@ impl TopicRow {
     /// Names the ledger that the next owner will write to. One that was named before goes, and so does one that would come
     /// before those that are there.
     pub(crate) fn link_next(&mut self, next: Option<LedgerId>) {
-        let last = self.ledgers.last().map(|last| last.id);
+        let trimmed = self.trimmed.map(|at| LedgerId(at.ledger.cast_unsigned()));
+        let last = self.ledgers.last().map(|last| last.id).or(trimmed);
         let fitting = next.filter(|next| last.is_none_or(|last| last < *next));
         let before = std::mem::replace(&mut self.next, fitting);
         self.doomed.extend(before.into_iter().chain(next).filter(|id| Some(*id) != fitting));

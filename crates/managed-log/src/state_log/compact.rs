@@ -154,7 +154,8 @@ impl Inner {
         else {
             return Ok(());
         };
-        let state = topic_state::recover(&self.context, topic, &checkpoint, self.owner.get(), changes).await?;
+        let skip = self.skip_unreadable.get();
+        let state = topic_state::recover(&self.context, topic, &checkpoint, self.owner.get(), changes, skip).await?;
         topic_state::write(&self.context, row, self.owner.get(), last, state.encode()).await
     }
 }

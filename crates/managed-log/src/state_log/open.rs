@@ -21,7 +21,8 @@ const MAX_LEDGERS: usize = 4;
 pub(super) async fn open(context: Context, path: Arc<str>, owner: Epoch) -> Result<Rc<Inner>, Error> {
     let row = load_or_create(&context, &path, owner).await?;
     claim(&context, &path, &row, owner).await?;
-    let mut replay = Replay { context: &context, path: &path, bytes: 0 };
+    let mut replay =
+        Replay { context: &context, path: &path, bytes: 0, skip_unreadable: context.config.skip_unreadable };
     let mut replayed = Replayed::default();
     let ledgers = row.get().ledgers.clone();
     for id in ledgers {
@@ -139,7 +140,8 @@ pub(super) async fn read_changes(
     ledgers: Vec<(LedgerId, u64)>,
     mut each: impl FnMut(frame::Record),
 ) -> Result<(), Error> {
-    let mut replay = Replay { context: &log.context, path: &log.path, bytes: 0 };
+    let mut replay =
+        Replay { context: &log.context, path: &log.path, bytes: 0, skip_unreadable: log.skip_unreadable.get() };
     for (id, entries) in ledgers {
         if let Some(last) = entries.checked_sub(1) {
             replay.read(id, last, &mut each).await?;
@@ -152,6 +154,7 @@ struct Replay<'a> {
     context: &'a Context,
     path: &'a Arc<str>,
     bytes: u64,
+    skip_unreadable: bool,
 }
 
 impl Replay<'_> {
@@ -170,7 +173,7 @@ impl Replay<'_> {
     async fn read(&mut self, id: LedgerId, last: u64, mut each: impl FnMut(frame::Record)) -> Result<(), Error> {
         let (mut next, mut joined) = (0, frame::Joined::default());
         while next <= last {
-            let entries = match self.context.store.read(id, next, last, READ_BYTES).await {
+            let entries = match self.context.read_intact(id, next, last, READ_BYTES).await {
                 Ok(entries) => entries,
                 Err(error @ (ReadError::Corrupt { entry, .. } | ReadError::NoEntry { entry, .. })) => {
                     self.lost(error.to_string())?;
@@ -197,7 +200,7 @@ impl Replay<'_> {
     /// Some changes cannot be read. Going on without them may deliver messages again, and may forget that a cursor
     /// was made.
     fn lost(&self, why: String) -> Result<(), Error> {
-        if !self.context.config.skip_unreadable {
+        if !self.skip_unreadable {
             let way = "set autoSkipNonRecoverableData=true to go on without it; messages may be delivered again";
             return Err(Error::Corrupt { path: Arc::clone(self.path), why: Arc::from(format!("{why}; {way}")) });
         }

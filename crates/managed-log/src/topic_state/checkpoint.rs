@@ -24,13 +24,23 @@ pub(crate) async fn recover(
     checkpoint: &Checkpoint,
     owner: Epoch,
     mut changes: Vec<(u64, Change)>,
+    skip_unreadable: bool,
 ) -> Result<TopicState, Error> {
     let corrupt = |why: String| Error::Corrupt { path: Arc::clone(path), why: Arc::from(why) };
-    let bytes = match &checkpoint.state {
-        State::Inline(bytes) => bytes.clone(),
-        &State::Ledger(id) => read_ledger(context, id, 0, owner).await?,
+    let stored = async {
+        let bytes = match &checkpoint.state {
+            State::Inline(bytes) => bytes.clone(),
+            &State::Ledger(id) => read_ledger(context, id, 0, owner).await?,
+        };
+        TopicState::decode(bytes).map_err(|why| corrupt(why.to_owned()))
     };
-    let mut state = TopicState::decode(bytes).map_err(|why| corrupt(format!("the checkpoint: {why}")))?;
+    let mut state = match stored.await {
+        Ok(state) => state,
+        Err(error) => {
+            error.tolerate(skip_unreadable, path, "the subscription checkpoint")?;
+            TopicState::default()
+        }
+    };
     changes.sort_by_key(|&(sequence, _)| sequence);
     changes.dedup_by_key(|&mut (sequence, _)| sequence);
     for (_, change) in changes.into_iter().filter(|&(sequence, _)| sequence > checkpoint.sequence) {
@@ -74,9 +84,10 @@ pub(crate) async fn write(
     written
 }
 
-/// Reads the entries of a ledger from `first` on, joined.
+/// Reads the entries of a ledger from `first` on, joined. There must be at least one.
 pub(crate) async fn read_ledger(context: &Context, id: LedgerId, first: u64, owner: Epoch) -> Result<Bytes, Error> {
-    let Some(last) = context.store.recover(id, owner).await?.last else { return Ok(Bytes::new()) };
+    let last = context.store.recover(id, owner).await?.last.filter(|last| *last >= first);
+    let last = last.ok_or(plerion_ledger::ReadError::NoEntry { ledger: id, entry: first })?;
     let mut bytes = BytesMut::new();
     let mut next = first;
     while next <= last {

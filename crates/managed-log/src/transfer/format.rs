@@ -61,6 +61,9 @@ pub(super) struct Topic {
     /// How [`Ends`] calls it.
     #[prost(uint64, tag = "5")]
     pub(super) number: u64,
+    /// The index of its compacted ledger, if that has changed and fits into the update.
+    #[prost(bytes = "bytes", optional, tag = "6")]
+    pub(super) index: Option<Bytes>,
 }
 
 /// See [`plerion_ledger::Copies`].

@@ -13,10 +13,12 @@ use super::format::{self, Ledger, Next, Row, Seal, Topic, Update, VERSION};
 use crate::log::{LogEnd, Stillness};
 use crate::row::Stored;
 use crate::state_log::{Abandoned, OpenLog};
-use crate::{Error, ManagedLog, StateLog};
+use crate::{CompactedInfo, Error, ManagedLog, StateLog};
 
 /// How many rows are written, or ledgers made and closed, at a time.
 pub(super) const CONCURRENCY: usize = 64;
+/// The most bytes of compacted-ledger indexes in one update. The standby loads the others from the ledger store.
+const MAX_INDEX_BYTES: usize = 8 << 20;
 
 /// The logs of a bundle that are to go to another owner.
 pub struct Source {
@@ -42,6 +44,20 @@ struct ToldTopic {
     row: u64,
     /// The number of the last look at which it was open.
     seen: u64,
+    /// The compacted ledger that the standby knows of.
+    compacted: Option<CompactedInfo>,
+}
+
+impl ToldTopic {
+    /// Returns the index of the log's compacted ledger if the standby lacks it and `budget` allows.
+    fn new_index(&mut self, log: &ManagedLog, budget: &mut usize) -> Option<Bytes> {
+        if std::mem::replace(&mut self.compacted, log.compacted()) == log.compacted() {
+            return None;
+        }
+        let index = log.encode_index()?;
+        *budget = budget.checked_sub(index.len())?;
+        Some(index)
+    }
 }
 
 /// How far the change of owners has got.
@@ -91,7 +107,7 @@ impl Source {
             update.bundle = Some(Row { path: self.log.path().to_string(), value: row.encode(), version });
         }
         told.looks += 1;
-        let now = told.looks;
+        let (now, mut budget) = (told.looks, MAX_INDEX_BYTES);
         for OpenLog { path, log, number, changed } in self.log.logs() {
             let version = log.row_version();
             if log.failure().is_some() {
@@ -113,11 +129,10 @@ impl Source {
                     }
                 },
             };
-            if known.is_none() {
-                told.topics.insert(number, ToldTopic { path: Arc::clone(&path), row: version, seen: now });
-            }
+            let new = || ToldTopic { path: Arc::clone(&path), row: version, seen: now, compacted: None };
+            let index = told.topics.entry(number).or_insert_with(new).new_index(&log, &mut budget);
             let row = Row { path: path.to_string(), value: log.row().0.encode(), version };
-            update.topics.push(Topic { row, state, changed, copies: log.copies().map(Into::into), number });
+            update.topics.push(Topic { row, state, changed, copies: log.copies().map(Into::into), number, index });
         }
         told.topics.retain(|_, topic| {
             let stays = topic.seen == now;

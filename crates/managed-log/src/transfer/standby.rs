@@ -120,18 +120,19 @@ impl Standby {
             };
             decode_frame(update.frame, each).map_err(|why| Error::Malformed(Arc::from(why)))?;
         }
-        for Topic { row, state, changed, copies: replicated, number } in update.topics {
+        for Topic { row, state, changed, copies: replicated, number, index } in update.topics {
             let replicated = replicated.and_then(format::Copies::read);
             match (copies.get(&*row.path), state) {
                 (Some(copied), _) => {
                     copied.log.set_copies(replicated);
                     copied.log.follow_row(decode(&row)?, row.version);
-                    copied.log.follow_compaction();
+                    copied.log.follow_compaction(index)?;
                 }
                 (None, Some(state)) => {
                     let path: Arc<str> = Arc::from(&*row.path);
                     let opened = self.copy(&path, &row, state, changed)?;
                     let log = opened.log.clone();
+                    log.follow_compaction(index)?;
                     log.set_copies(replicated);
                     copies.insert(Arc::clone(&path), Copied { log, number, applied: update.sequence, next: None });
                     followed.push(Followed { path, step: Step::Opened(opened) });
@@ -153,7 +154,6 @@ impl Standby {
         }
         let opened = assemble(&self.log, place, Arc::clone(path), row, state, false)?;
         opened.log.hold();
-        opened.log.follow_compaction();
         Ok(opened)
     }
 
@@ -197,12 +197,16 @@ impl Standby {
         let mut ends: HashMap<_, _> = seal.ends.into_each().collect();
         let mut served = Served { log: self.log, cold: Vec::new(), copies: Vec::new() };
         for (path, Copied { log, number, next, .. }) in self.copies.take() {
-            match ends.remove(&number) {
+            match ends.remove(&number).filter(|_| log.has_index()) {
                 Some(end) => {
                     log.take_over(epoch, end, next);
                     served.copies.push(log);
                 }
-                None => served.cold.push(path),
+                None => {
+                    // Frees its place in the state log although a background load may still hold the copy.
+                    log.give_up();
+                    served.cold.push(path);
+                }
             }
         }
         Ok(served)

@@ -36,7 +36,7 @@ fn a_damaged_entry_is_passed_over_logged_and_counted() {
         node.end();
         let file = damage(&node.data().join("ledgers"), &body(DAMAGED)[500_000..500_064]);
 
-        let (port, web_port) = node.boot(&[]).await;
+        let (port, web_port) = node.boot(&["autoSkipNonRecoverableData=true"]).await;
         let mut client = Client::open(port).await.expect("connected");
         client.subscribe(&Consumer::new(TOPIC, "sub", SubType::Exclusive, 1)).await.expect("the subscription");
         client.flow(1, 1000).await.expect("permits");

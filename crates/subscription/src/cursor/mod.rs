@@ -227,7 +227,8 @@ impl Cursor {
 
     /// Marks the existing, unacknowledged entry at `position` as acknowledged.
     fn complete(&mut self, position: Position, layout: &dyn Layout) {
-        if layout.ceiling(self.state.mark_delete.after()) == Some(position) {
+        let first = layout.ceiling(self.state.mark_delete.after());
+        if first == Some(position) {
             self.advance(position, layout);
             return;
         }
@@ -237,6 +238,10 @@ impl Cursor {
         self.state.holes.insert(position);
         if !self.unsaved.replaced {
             self.unsaved.holes.insert(position);
+        }
+        // Compaction may have removed the unacknowledged entries that held the mark-delete position back.
+        if let Some(first) = first.filter(|first| self.state.holes.contains(*first)) {
+            self.advance(first, layout);
         }
     }
 

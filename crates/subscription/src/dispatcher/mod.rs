@@ -259,6 +259,13 @@ impl Dispatcher {
         self.core.read_position = self.core.read_position.max(position);
     }
 
+    /// Completes a forward read that found no entry before `position`. Does nothing if the subscription was rewound since.
+    pub fn skip_read(&mut self, read: Read, position: Position) {
+        if self.core.lease.redeem(read).is_ok() {
+            self.skip_to(position);
+        }
+    }
+
     /// Whether `newcomer` fits to the subscription and its consumers.
     fn admit(&self, newcomer: &Consumer) -> Result<(), Refusal> {
         let settings = &self.core.settings;

@@ -44,6 +44,8 @@ pub struct Subscription {
     /// The partition's index, if the topic is one.
     partition: Option<u32>,
     pumping: Cell<Pumping>,
+    /// The unreadable entry that was last reported as stalling it.
+    stalled_at: Cell<Option<Position>>,
     timer: RefCell<Option<pump::Timer>>,
     scratch: RefCell<Scratch>,
     /// A seek is under way: nobody may join.
@@ -146,6 +148,7 @@ impl Subscription {
             consumers: RefCell::default(),
             partition: topic.name().partition_index(),
             pumping: Cell::new(Pumping::Idle),
+            stalled_at: Cell::default(),
             timer: RefCell::default(),
             scratch: RefCell::default(),
             seeking: Cell::new(false),

@@ -22,6 +22,8 @@ use crate::{Consumer, facts};
 const TURN: usize = 2_000;
 /// How long a failed read waits for its next attempt.
 const RETRY: Duration = Duration::from_millis(100);
+/// How often an entry that is corrupt or missing is read again: it may have been restored, or may be skipped by now.
+const STALL_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What became of a read from memory.
 enum FromMemory {
@@ -120,15 +122,17 @@ impl Subscription {
         if entries.is_empty() { FromMemory::Absent } else { FromMemory::Found(entries.len()) }
     }
 
-    /// Reads what is not in memory, hands it out and pumps on. An entry that is lost for good is passed over: it stays
-    /// in the backlog, for a person to look at, and holds nobody up.
+    /// Reads what is not in memory, hands it out and pumps on. An entry that is lost stalls the subscription, unless the
+    /// log is set to skip it; it stays in the backlog either way.
     async fn read_from_disk(self: Rc<Self>, read: Read, most: usize) {
         let (from, to, count) = match read.plan() {
             Plan::Forward { from, max_entries } => (*from, self.log.last(), *max_entries as usize),
             Plan::Replay(positions) => runs(positions).next().unwrap_or((Position::EARLIEST, Position::EARLIEST, 0)),
         };
         let mut scratch = Scratch::default();
-        match self.log.read(from, to, count.min(most), self.max_read_bytes()).await {
+        let outcome = self.log.read(from, to, count.min(most), self.max_read_bytes()).await;
+        Totals::add(&self.context.totals.unreadable, self.log.take_skipped());
+        match outcome {
             // The log passes over what it has lost.
             Ok(reading) if reading.entries.is_empty() => self.pass_over(read, from, to.after()),
             Ok(reading) => {
@@ -146,8 +150,15 @@ impl Subscription {
                 drop(read);
             }
             Err(failure) => {
-                tracing::error!(subscription = %self.name, log = %self.log.path(), %failure, "entry passed over");
-                self.pass_over(read, failure.position, failure.resume);
+                if self.stalled_at.replace(Some(failure.position)) != Some(failure.position) {
+                    Totals::add(&self.context.totals.unreadable, 1);
+                    tracing::error!(
+                        subscription = %self.name, log = %self.log.path(), %failure,
+                        "subscription stalled; restore the entry, skip it, or set autoSkipNonRecoverableData=true"
+                    );
+                }
+                tokio::time::sleep(STALL_RETRY_INTERVAL).await;
+                drop(read);
             }
         }
         self.pump();
@@ -157,8 +168,7 @@ impl Subscription {
     fn pass_over(&self, read: Read, from: Position, resume: Position) {
         match read.plan() {
             Plan::Forward { .. } => {
-                self.dispatcher.borrow_mut().skip_to(resume);
-                Totals::add(&self.context.totals.unreadable, 1);
+                self.dispatcher.borrow_mut().skip_read(read, resume);
             }
             Plan::Replay(positions) => {
                 self.let_go(positions.iter().filter(|position| (from..resume).contains(*position)));
@@ -170,8 +180,7 @@ impl Subscription {
     /// those of their keys would wait for them.
     fn let_go<'a>(&self, lost: impl Iterator<Item = &'a Position>) {
         let mut dispatcher = self.dispatcher.borrow_mut();
-        let count = lost.inspect(|position| _ = dispatcher.acked(**position, 0)).count();
-        Totals::add(&self.context.totals.unreadable, count as u64);
+        lost.for_each(|position| _ = dispatcher.acked(*position, 0));
     }
 
     /// Offers entries to the rules and sends each to whom they choose.

@@ -36,11 +36,11 @@ pub(crate) async fn compact(topic: &Rc<Topic>) {
     assert_eq!(topic.compaction().status, CompactionStatus::Success);
 }
 
-fn reader(id: u64, name: &str, compacted: bool) -> NewConsumer {
+pub(crate) fn reader(id: u64, name: &str, compacted: bool) -> NewConsumer {
     NewConsumer { durable: false, read_compacted: compacted, ..consumer(id, name, Kind::Exclusive) }
 }
 
-async fn read(world: &World, topic: &Rc<Topic>, new: NewConsumer) -> Vec<String> {
+pub(crate) async fn read(world: &World, topic: &Rc<Topic>, new: NewConsumer) -> Vec<String> {
     let consumer = topic.subscribe(new).await.unwrap();
     consumer.flow(1_000);
     settle().await;
@@ -190,5 +190,53 @@ fn the_last_message_is_one_that_is_left() {
         compact(&topic).await;
         assert_eq!(last(2, "left", true).await, (0, 0, 3));
         assert_eq!(last(3, "all", false).await, (1, 1, 2));
+    });
+}
+
+/// Opens a topic whose messages 25 to 34 exist only in the compacted ledger.
+pub(crate) async fn trimmed_table(world: &World) -> Rc<Topic> {
+    let topic = world.open().await;
+    publish(world, &topic, 0..35).await;
+    compact(&topic).await;
+    topic.close().await.unwrap();
+    let topic = world.open().await;
+    topic.trim(Retention::NONE).await.unwrap();
+    assert_eq!(topic.log().unwrap().ledgers(), []);
+    topic
+}
+
+#[test]
+fn admin_operations_see_messages_that_exist_only_in_the_compacted_ledger() {
+    on_shard(async {
+        let world = World::new().await;
+        let topic = trimmed_table(&world).await;
+        assert!(!topic.is_blank(), "a schema must be checked against these messages");
+        let (first, last) = (topic.peek(1).await.unwrap().unwrap().0, topic.peek(10).await.unwrap().unwrap().0);
+        assert_eq!(topic.last_position(), Some(last));
+        assert_eq!(topic.first_published_at(0).await.unwrap(), first);
+
+        let subscription =
+            topic.create_subscription("s", plerion_topic::Start::Earliest, Default::default()).await.unwrap();
+        assert_eq!(subscription.backlog(), 10);
+        assert_eq!(topic.backlog_bytes(), topic.log().unwrap().compacted().unwrap().bytes);
+        let durable = NewConsumer { durable: true, ..reader(1, "s", true) };
+        assert_eq!(read(&world, &topic, durable).await, numbers(25..35));
+    });
+}
+
+#[test]
+fn mark_delete_advances_over_unacknowledged_entries_that_compaction_removed() {
+    on_shard(async {
+        let world = World::new().await;
+        let topic = world.open().await;
+        publish(&world, &topic, 0..11).await;
+        let one = topic.subscribe(NewConsumer { durable: true, ..reader(1, "s", true) }).await.unwrap();
+        one.flow(100);
+        settle().await;
+        let all = positions(&world.clients.messages());
+        ack(&one, [all[1]]);
+        compact(&topic).await;
+        ack(&one, all[2..].iter().copied());
+        assert_eq!(topic.subscription("s").unwrap().mark_delete(), all[10]);
     });
 }

@@ -248,3 +248,27 @@ fn messages_that_nobody_subscribes_to_wait() {
         assert_eq!(stored(&world, &topic).await, ["0", "1", "2"]);
     });
 }
+
+#[test]
+fn trim_frees_space_and_keeps_marks_on_a_full_disk() {
+    for rejected_sends in [0, 1] {
+        on_shard(async {
+            let mut world = World::new().await;
+            let (topic, a) = opened(&world).await;
+            for number in 0..7 {
+                world.publish(&a, [number]).await;
+            }
+            let b = world.producer(&topic, "b").await;
+            world.publish(&b, [0]).await;
+            let oldest = topic.log().unwrap().ledgers()[0].id;
+            world.ledgers.refuse_appends(Some("disk full"));
+            world.publish(&b, 1..1 + rejected_sends).await;
+            topic.trim(Retention::NONE).await.unwrap();
+            assert_eq!(world.ledgers.counts(oldest), None);
+
+            world.ledgers.refuse_appends(None);
+            world.crash(0).await;
+            assert_eq!(opened(&world).await.1.success().last_sequence_id, Some(6));
+        });
+    }
+}

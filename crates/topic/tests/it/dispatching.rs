@@ -98,58 +98,54 @@ fn markers_are_never_delivered_and_hold_nothing_up() {
 
 #[test]
 fn lost_entries_are_passed_over_once() {
-    for skip_unreadable in [false, true] {
-        on_shard(async {
-            let mut world = World::new().await;
-            world.config.skip_unreadable = skip_unreadable;
-            world.crash(0).await;
-            let topic = filled(&world, 10).await;
-            let one = topic.subscribe(consumer(9, "all", Kind::Shared)).await.unwrap();
-            one.flow(100);
+    on_shard(async {
+        let mut world = World::new().await;
+        world.config.skip_unreadable = true;
+        world.crash(0).await;
+        let topic = filled(&world, 10).await;
+        let one = topic.subscribe(consumer(9, "all", Kind::Shared)).await.unwrap();
+        one.flow(100);
+        settle().await;
+        let all = world.clients.messages();
+        for lost in [0, 4, 5, 9] {
+            let Position { ledger, entry } = all[lost].position;
+            world.ledgers.corrupt(plerion_ledger::LedgerId(ledger as u64), entry as u64);
+        }
+        let read = [1, 2, 3, 6, 7, 8].map(|number| number.to_string());
+        for kind in [Kind::Exclusive, Kind::Shared, Kind::KeyShared] {
+            let new = topic.subscribe(consumer(1, &format!("{kind:?}"), kind)).await.unwrap();
+            new.flow(100);
             settle().await;
-            let all = world.clients.messages();
-            for lost in [0, 4, 5, 9] {
-                let Position { ledger, entry } = all[lost].position;
-                world.ledgers.corrupt(plerion_ledger::LedgerId(ledger as u64), entry as u64);
-            }
-            let read = [1, 2, 3, 6, 7, 8].map(|number| number.to_string());
-            for kind in [Kind::Exclusive, Kind::Shared, Kind::KeyShared] {
-                let new = topic.subscribe(consumer(1, &format!("{kind:?}"), kind)).await.unwrap();
-                new.flow(100);
-                settle().await;
-                assert_eq!(world.clients.bodies(), read, "{kind:?}, skipping: {skip_unreadable}");
-                assert_eq!(topic.subscription(&format!("{kind:?}")).unwrap().backlog(), 10, "it stays in the backlog");
-            }
-            // What was given out before and is asked for again is lost as well.
-            redeliver(&one, positions(&all), None);
-            settle().await;
-            assert_eq!(world.clients.bodies(), read);
-        });
-    }
+            assert_eq!(world.clients.bodies(), read, "{kind:?}");
+            assert_eq!(topic.subscription(&format!("{kind:?}")).unwrap().backlog(), 10, "it stays in the backlog");
+        }
+        // What was given out before and is asked for again is lost as well.
+        redeliver(&one, positions(&all), None);
+        settle().await;
+        assert_eq!(world.clients.bodies(), read);
+    });
 }
 
 #[test]
 fn messages_do_not_wait_for_a_lost_one_of_their_key() {
-    for skip_unreadable in [false, true] {
-        on_shard(async {
-            let mut world = World::new().await;
-            world.config.skip_unreadable = skip_unreadable;
-            world.crash(0).await;
-            let topic = world.open().await;
-            let a = world.producer(&topic, "a").await;
-            let one = world.consumer(&topic, Kind::KeyShared, 1, 100).await;
-            for number in 0..5 {
-                world.send(&a, &Outgoing { key: Some("k".into()), ..Outgoing::new(number) });
-            }
-            settle().await;
-            let all = world.clients.messages();
-            let Position { ledger, entry } = all[1].position;
-            world.ledgers.corrupt(plerion_ledger::LedgerId(ledger as u64), entry as u64);
-            redeliver(&one, positions(&all), None);
-            settle().await;
-            assert_eq!(world.clients.bodies(), ["0", "2", "3", "4"], "skipping: {skip_unreadable}");
-        });
-    }
+    on_shard(async {
+        let mut world = World::new().await;
+        world.config.skip_unreadable = true;
+        world.crash(0).await;
+        let topic = world.open().await;
+        let a = world.producer(&topic, "a").await;
+        let one = world.consumer(&topic, Kind::KeyShared, 1, 100).await;
+        for number in 0..5 {
+            world.send(&a, &Outgoing { key: Some("k".into()), ..Outgoing::new(number) });
+        }
+        settle().await;
+        let all = world.clients.messages();
+        let Position { ledger, entry } = all[1].position;
+        world.ledgers.corrupt(plerion_ledger::LedgerId(ledger as u64), entry as u64);
+        redeliver(&one, positions(&all), None);
+        settle().await;
+        assert_eq!(world.clients.bodies(), ["0", "2", "3", "4"]);
+    });
 }
 
 #[test]

@@ -18,4 +18,5 @@ mod quotas;
 mod random;
 mod rates;
 mod recorder;
+mod unreadable;
 mod world;
