@@ -8,6 +8,7 @@ use plerion_auth::{Operation, Refused, Role};
 use plerion_config::LiveSettings;
 use plerion_resources::Resources;
 use plerion_resources::names::TopicName;
+use plerion_wire::ServerError;
 use tokio::sync::oneshot;
 
 use crate::addresses::Advertised;
@@ -148,8 +149,8 @@ impl Handle {
         result.await.map_err(|_| Stopped.into())
     }
 
-    /// Has the shard where `name` lives run `work`.
-    async fn at<F, T>(
+    /// Has the shard where `name` lives run `work`. If the topic moves first, the failure names the new owner.
+    pub(crate) async fn at<F, T>(
         &self,
         name: &TopicName,
         work: impl FnOnce(Rc<Shard>, TopicName) -> F + Send + 'static,
@@ -159,7 +160,13 @@ impl Handle {
         T: Send + 'static,
     {
         let home = self.0.home_for_all(name).await?;
-        let name = name.clone();
-        self.on(home, move |shard| work(shard, name)).await?
+        let topic = name.clone();
+        match self.on(home, move |shard| work(shard, topic)).await? {
+            Err(failure) if failure.code == ServerError::ServiceNotReady && failure.owner.is_none() => {
+                let moved = self.0.home_for_all(name).await.err().filter(|moved| moved.owner.is_some());
+                Err(moved.unwrap_or(failure))
+            }
+            outcome => outcome,
+        }
     }
 }

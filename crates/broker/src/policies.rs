@@ -126,14 +126,30 @@ impl Core {
 }
 
 impl Shard {
-    /// Puts the policies of a topic in force.
-    ///
-    /// # Errors
-    /// [`Failure`] when its namespace is not there, or the store does not answer.
-    pub(crate) async fn apply_policies(self: &Rc<Self>, topic: &Rc<Topic>) -> Result<(), Failure> {
-        self.apply_overrides(topic).await?;
+    /// Applies the current policies of a topic.
+    pub(crate) async fn apply_policies(self: &Rc<Self>, topic: &Rc<Topic>) {
+        self.reload_overrides(topic).await;
         self.deduplicate_as_set(topic).await;
-        Ok(())
+    }
+
+    /// Reads the policies of a topic again. If that fails it is retried in the background, and the topic deletes nothing
+    /// meanwhile: its retention may have been extended.
+    async fn reload_overrides(self: &Rc<Self>, topic: &Rc<Topic>) {
+        topic.invalidate_overrides();
+        let Err(failure) = self.apply_overrides(topic).await else { return };
+        tracing::warn!(topic = %topic.name(), %failure, "failed to reload topic policies; will retry");
+        let (shard, topic) = (self.clone(), topic.clone());
+        tokio::task::spawn_local(async move {
+            while shard.registry.open_topic(topic.name()).is_some_and(|open| Rc::ptr_eq(&open, &topic)) {
+                tokio::time::sleep(PATIENCE).await;
+                match shard.apply_overrides(&topic).await {
+                    Ok(()) => return shard.deduplicate_as_set(&topic).await,
+                    // The namespace is gone, and its policies with it.
+                    Err(failure) if failure.is_absence() => return topic.set_overrides((*topic.overrides()).clone()),
+                    Err(_) => {}
+                }
+            }
+        });
     }
 
     async fn apply_overrides(&self, topic: &Rc<Topic>) -> Result<(), Failure> {
@@ -152,10 +168,9 @@ impl Shard {
     pub(crate) async fn apply_policies_of(self: &Rc<Self>, scope: &Scope) {
         let mut topics = self.registry.topics();
         topics.retain(|topic| scope.includes(topic.name()));
+        topics.iter().for_each(|topic| topic.invalidate_overrides());
         for topic in &topics {
-            if let Err(failure) = self.apply_overrides(topic).await {
-                tracing::warn!(topic = %topic.name(), %failure, "changed policies not followed");
-            }
+            self.reload_overrides(topic).await;
         }
         close_revoked(self, scope).await;
         futures::future::join_all(topics.iter().map(|topic| self.deduplicate_as_set(topic))).await;

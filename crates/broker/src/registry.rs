@@ -18,6 +18,8 @@ use crate::failure::Failure;
 use crate::namespaces::BundleName;
 use crate::shard::Shard;
 
+pub(crate) mod forwarding;
+mod lifecycle;
 mod moving;
 mod splitting;
 
@@ -224,9 +226,8 @@ impl Shard {
                         // Until then nobody else has it follow changed policies.
                         if let Ok(topic) = outcome
                             && shard.core.namespaces.changes() != changes
-                            && let Err(failure) = shard.apply_policies(&topic).await
                         {
-                            tracing::warn!(topic = %topic.name(), %failure, "changed policies not followed");
+                            shard.apply_policies(&topic).await;
                         }
                     });
                     return outcome.await.map_err(|_| interrupted())?;
@@ -271,6 +272,10 @@ impl Shard {
         // Partitions were counted when their topic was made.
         if mode != OpenMode::MustExist && !name.is_partition() && !name.is_system() {
             self.core.check_room(name, 1).await?;
+        }
+        // A split since the caller looked has ended the bundle's state log, which must not be opened again.
+        if self.core.namespaces.bundle_of(name).await? != *bundle_name {
+            return Err(Failure::not_ready(format!("Bundle {bundle_name} has been split")));
         }
         let bundle = self.bundle(bundle_name, None).await?;
         let path = crate::serving::log_path(name);
@@ -363,57 +368,6 @@ impl Shard {
     /// Closes the topic called `name`, if it is open, and waits until it is gone.
     pub(crate) async fn unload(self: &Rc<Self>, name: &TopicName) -> Result<(), Failure> {
         self.end(name, async |topic| Ok(topic.close().await?)).await.map(drop)
-    }
-
-    /// Deletes the topic called `name`, and what belongs to it alone.
-    pub(crate) async fn delete(self: &Rc<Self>, name: &TopicName, force: bool) -> Result<(), Failure> {
-        let mut was_there = false;
-        loop {
-            let topic = match self.topic(name, OpenMode::MustExist).await {
-                Err(failure) if failure.is_absence() => {
-                    self.forget_absent(name).await?;
-                    return if was_there { Ok(()) } else { Err(failure) };
-                }
-                topic => topic?,
-            };
-            was_there = true;
-            topic.check_deletable(force).map_err(Failure::from)?;
-            let deleted = self.end(name, async |topic| {
-                topic.delete(force).await?;
-                self.core.topic_changes.deleted(name);
-                // Whoever waits makes the topic anew, with schemas of its own.
-                self.forget(name).await
-            });
-            // It may have been closed for another reason, and be there still.
-            if deleted.await? {
-                return Ok(());
-            }
-        }
-    }
-
-    /// Forgets what belongs to a topic alone. The schemas and policies of a partition are its topic's.
-    async fn forget(&self, name: &TopicName) -> Result<(), Failure> {
-        if name.is_partition() { Ok(()) } else { Ok(self.core.resources.forget_topic(name).await?) }
-    }
-
-    /// Forgets what an interrupted deletion has left of a topic, unless somebody is making it anew.
-    async fn forget_absent(&self, name: &TopicName) -> Result<(), Failure> {
-        {
-            let mut topics = self.registry.topics.borrow_mut();
-            if topics.contains_key(name) {
-                return Ok(());
-            }
-            topics.insert(name.clone(), Slot::Closing(Vec::new()));
-        }
-        let forgotten = async {
-            match name.is_persistent() && self.core.resources.topics().has_log(name).await? {
-                true => Ok(()),
-                false => self.forget(name).await,
-            }
-        };
-        let outcome = forgotten.await;
-        closed(&self.registry.topics, name);
-        outcome
     }
 
     /// Takes a topic out of service by `end`; false if somebody else does, or it is not open. Whoever asks for it meanwhile waits.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use plerion_managed_log::StateLog;
 use tokio::sync::Notify;
 
-use crate::transfer::LateAcks;
+use crate::transfer::{Gate, LateAcks};
 use crate::{Context, Subscription, Topic};
 
 /// How long an acknowledgement that wants no answer may wait before it is on its way to the disk. What a crash forgets
@@ -27,6 +27,7 @@ pub struct Bundle {
     scheduled: Cell<bool>,
     /// What is acknowledged while it is open who owns the bundle.
     pub(crate) late: LateAcks,
+    pub(crate) gate: Gate,
     /// Told when a client begins to wait for an answer that it will not get here.
     pub(crate) wanted: Notify,
 }
@@ -40,6 +41,7 @@ impl Bundle {
             unsaved: RefCell::default(),
             scheduled: Cell::new(false),
             late: LateAcks::default(),
+            gate: Gate::default(),
             wanted: Notify::new(),
         })
     }

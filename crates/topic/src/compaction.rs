@@ -79,6 +79,11 @@ impl Topic {
             return Err(Error::Compacting);
         }
         self.compaction.borrow_mut().status = CompactionStatus::Running;
+        self.spawn_compaction(log);
+        Ok(())
+    }
+
+    pub(crate) fn spawn_compaction(self: &Rc<Self>, log: ManagedLog) {
         let topic = self.clone();
         spawn_local(async move {
             let began = topic.context.clock.monotonic();
@@ -101,7 +106,6 @@ impl Topic {
                 }
             }
         });
-        Ok(())
     }
 
     /// How compactions went.

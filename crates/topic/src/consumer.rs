@@ -13,6 +13,7 @@ use plerion_wire::{proto, version};
 use slotmap::Key as _;
 
 use crate::producer::{ClientFacts, Flow};
+use crate::transfer::{InFlight, Permit};
 use crate::{ConnectionId, ConsumerKey, Context, Error, Subscription, nonpersistent};
 
 /// A consumer attached to a subscription.
@@ -56,6 +57,8 @@ pub struct Consumer {
     pub(crate) untold: Cell<Option<bool>>,
     /// It knows that a terminated topic has no more for it.
     pub(crate) told_end: Cell<bool>,
+    /// Requests that must complete before the client is sent to the next owner.
+    pub(crate) redirect_delays: InFlight,
 }
 
 /// The subscription a consumer is attached to.
@@ -201,6 +204,28 @@ impl Consumer {
         self.context.clients.command(self.connection, change.into());
     }
 
+    /// Keeps a move from sending the client to the next owner until the result is dropped.
+    pub fn delay_redirect(&self) -> Permit {
+        self.redirect_delays.begin()
+    }
+
+    /// Sends the client to the broker `to`, or to a lookup, unless it is closed while that is delayed.
+    pub(crate) fn redirect(self: &Rc<Self>, to: Option<&str>) {
+        if self.redirect_delays.is_busy() {
+            let (consumer, to) = (self.clone(), to.map(str::to_owned));
+            tokio::task::spawn_local(async move {
+                consumer.redirect_delays.drained().await;
+                if consumer.context.consumers.get(consumer.key).is_some() {
+                    consumer.redirect(to.as_deref());
+                }
+            });
+        } else if let Some(to) = to {
+            self.context.clients.send_consumer_on(self.connection, self.key, self.id, to);
+        } else {
+            self.context.clients.close_consumer(self.connection, self.key, self.id);
+        }
+    }
+
     /// Its figures as the rules of dispatch know them.
     pub fn figures(&self) -> Option<dispatcher::Stats> {
         self.subscription.dispatcher().borrow().consumer(self.session())
@@ -220,7 +245,7 @@ impl Consumer {
     /// [`Error::SubscriptionInUse`] while others are attached, unless `force` detaches them.
     pub async fn unsubscribe(&self, force: bool) -> Result<(), Error> {
         let attached = match &self.subscription {
-            Seat::Persistent(subscription) => subscription.consumer_count(),
+            Seat::Persistent(subscription) => subscription.consumer_count() + subscription.absent().len(),
             Seat::NonPersistent(subscription) => subscription.consumer_count(),
         };
         if attached > 1 && !force {

@@ -155,6 +155,9 @@ impl Topic {
     /// # Errors
     /// What the stores say; the next attempt goes on from there.
     pub async fn trim(self: &Rc<Self>, retention: Retention) -> Result<(), Error> {
+        if self.overrides_stale.get() {
+            return Ok(());
+        }
         let Some(log) = &self.log else { return Ok(()) };
         // Marks are recovered from the messages that came after they were last recorded.
         let marked = self.prepare_deduplication_for_trim();
@@ -183,6 +186,9 @@ impl Topic {
     /// # Errors
     /// What reading the log says.
     pub async fn expire(self: &Rc<Self>, ttl: Duration) -> Result<(), Error> {
+        if self.overrides_stale.get() {
+            return Ok(());
+        }
         let now = self.context.clock.wall_ms();
         let before = now.saturating_sub(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
         for subscription in self.subscriptions() {
@@ -229,6 +235,9 @@ impl Topic {
     /// # Errors
     /// What the stores say.
     pub async fn end_unused_subscriptions(&self, time: Duration) -> Result<(), Error> {
+        if self.overrides_stale.get() {
+            return Ok(());
+        }
         for subscription in self.subscriptions().into_iter().filter(|subscription| subscription.durable) {
             if subscription.unused_for().is_some_and(|unused| unused >= time) {
                 tracing::info!(topic = %self.name(), subscription = %subscription.name, "unused subscription deleted");

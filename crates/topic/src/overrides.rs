@@ -105,9 +105,16 @@ impl Topic {
         own.unwrap_or_else(|| self.context.settings.borrow().topics.encryption_required)
     }
 
+    /// Notes that the topic's policies may have changed. Until the next [`set_overrides`](Self::set_overrides) nothing is
+    /// trimmed, expired or evicted, and the topic does not count as idle.
+    pub fn invalidate_overrides(&self) {
+        self.overrides_stale.set(true);
+    }
+
     /// Follows `overrides` from now on. Who is attached stays, even beyond a limit. To deduplicate, or not to, takes
     /// [`Topic::set_deduplication`].
     pub fn set_overrides(&self, overrides: Overrides) {
+        self.overrides_stale.set(false);
         if **self.overrides.borrow() == overrides {
             return;
         }

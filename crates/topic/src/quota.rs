@@ -147,6 +147,9 @@ impl Topic {
 
     /// Counts the oldest messages as consumed where a durable subscription's backlog has more than `limit` bytes.
     async fn evict(self: &Rc<Self>, limit: u64) -> Result<(), Error> {
+        if self.overrides_stale.get() {
+            return Ok(());
+        }
         let target = limit / 100 * LEFT_PERCENT;
         for subscription in self.subscriptions().into_iter().filter(|subscription| subscription.durable) {
             let figures = subscription.figures();

@@ -87,7 +87,10 @@ impl Topic {
                 let subscription = self.obtain(&log, &new).await?;
                 // The topic may have been closed meanwhile.
                 self.check_serving()?;
-                self.seat(new, Seat::Persistent(subscription))
+                let start = new.start;
+                let consumer = self.seat(new, Seat::Persistent(subscription.clone()))?;
+                subscription.reader_attached(&consumer.name, start);
+                Ok(consumer)
             }
             None => {
                 let name: Arc<str> = new.subscription.as_str().into();
@@ -217,6 +220,7 @@ impl Topic {
                 known: Cell::new(false),
                 untold: Cell::new(None),
                 told_end: Cell::new(false),
+                redirect_delays: Default::default(),
             })
         });
         let joining = dispatcher::Consumer { key: session(consumer.key), ..joining };

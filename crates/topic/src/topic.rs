@@ -57,6 +57,10 @@ pub struct Topic {
     pub(crate) compaction: RefCell<CompactionFigures>,
     /// How many messages it has had, if they are numbered and that is known.
     pub(crate) messages: Cell<Option<u64>>,
+    /// When the reservation of each client of the previous owner expires.
+    pub(crate) reservations: RefCell<BTreeMap<crate::transfer::Client, tokio::time::Instant>>,
+    /// Whether its policies may have changed since `overrides` was set.
+    pub(crate) overrides_stale: Cell<bool>,
 }
 
 /// How far a topic's life has got.
@@ -141,6 +145,8 @@ impl Topic {
             subscribers: Subscribers::default(),
             compaction: RefCell::default(),
             messages: Cell::new(None),
+            reservations: RefCell::default(),
+            overrides_stale: Cell::new(false),
         };
         topic.publishing.set(rates.publish);
         topic.dispatching.set(rates.dispatch);
@@ -243,7 +249,8 @@ impl Topic {
             || self.subscriptions.borrow().values().any(|subscription| subscription.consumer_count() > 0)
             || self.broadcasts.borrow().values().any(|subscription| subscription.consumer_count() > 0)
             || !self.pending.borrow().is_empty()
-            || self.is_compacting();
+            || self.is_compacting()
+            || self.overrides_stale.get();
         (!used).then(|| self.context.clock.monotonic().saturating_sub(self.touched.get()))
     }
 

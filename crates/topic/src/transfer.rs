@@ -21,19 +21,28 @@
 //! Acknowledgements that still reach the old owner after the cut come out of [`Source::next_ack`] once it has given up; the new
 //! one takes them by [`Bundle::take_ack`](crate::Bundle::take_ack).
 //!
+//! Every other operation holds a [`Permit`]: the cut waits for it, or it is not started and goes to the next owner.
+//!
 //! For three seconds the new owner counts the clients of the old one as present: names, exclusive access and places in the
 //! queue are kept for producers, the choice of the active consumer and the ranges of keys stay, and what a consumer has goes to
 //! nobody else. One that comes back is given that again first.
 
 mod acks;
 mod format;
+mod gate;
+mod reservations;
+mod sessions;
 mod source;
 mod split;
 mod standby;
 mod turns;
 
-pub use acks::LateAck;
 pub(crate) use acks::LateAcks;
+pub use acks::{LateAck, acknowledged_topic};
+pub use gate::Permit;
+pub(crate) use gate::{Gate, InFlight};
+pub(crate) use reservations::{Client, millis_until};
+pub(crate) use sessions::Reader;
 pub use source::{Changes, Sealed, Source};
 pub use split::Split;
 pub use standby::{Serving, Standby};

@@ -17,7 +17,9 @@ pub(crate) struct Attachments {
     pub(crate) producers: FxHashMap<u64, Attached<ProducerKey, Produces>>,
     pub(crate) consumers: FxHashMap<u64, Attached<ConsumerKey, Arc<Consumes>>>,
     /// Where consumers were that were sent on to another broker: what their clients had acknowledged by then may still come.
-    pub(crate) departed: FxHashMap<u64, (u16, ConsumerKey)>,
+    pub(crate) departed: FxHashMap<u64, Attached<ConsumerKey, Arc<Consumes>>>,
+    /// Producers that were sent on to another broker: a close that crossed the notification is forwarded there.
+    pub(crate) departed_producers: FxHashMap<u64, Attached<ProducerKey, Produces>>,
     /// When producers were closed, by their ids: SENDs may still be on their way to them, and do no harm.
     closed_producers: FxHashMap<u64, Duration>,
     /// At so many of them the old ones are forgotten.
@@ -36,6 +38,8 @@ pub(crate) struct Produces {
 pub(crate) struct Consumes {
     pub(crate) topic: TopicName,
     pub(crate) subscription: String,
+    pub(crate) name: String,
+    pub(crate) read_compacted: bool,
 }
 
 /// Where a producer or a consumer is.
@@ -81,17 +85,14 @@ impl Attempt {
     }
 }
 
-/// Forgets what is open under `id`; false if that is not what is at `place`: its client has closed that already.
+/// Forgets what is open under `id` and returns it; `None` if that is not what is at `place`: its client has closed that already.
 pub(crate) fn forget<K: Copy + PartialEq, R>(
     slots: &mut FxHashMap<u64, Attached<K, R>>,
     id: u64,
     place: (u16, K),
-) -> bool {
+) -> Option<Attached<K, R>> {
     let found = slots.get(&id).and_then(Attached::place) == Some(place);
-    if found {
-        slots.remove(&id);
-    }
-    found
+    if found { slots.remove(&id) } else { None }
 }
 
 impl<K: Copy, R> Attached<K, R> {
@@ -105,6 +106,11 @@ impl<K: Copy, R> Attached<K, R> {
 }
 
 impl Attachments {
+    /// Returns the consumer `id`, even if it has been sent on to another broker.
+    pub(crate) fn consumer(&self, id: u64) -> Option<&Attached<ConsumerKey, Arc<Consumes>>> {
+        self.consumers.get(&id).or_else(|| self.departed.get(&id))
+    }
+
     /// A ticket that was never given before on this connection.
     pub(crate) fn ticket(&mut self) -> Ticket {
         self.next_ticket += 1;
@@ -121,6 +127,7 @@ impl Attachments {
     pub(crate) fn forget_closed(&mut self, now: Duration, within: Duration) {
         if self.closed_producers.len() >= self.next_sweep.max(REMEMBERED) {
             self.closed_producers.retain(|_, at| now.saturating_sub(*at) < within);
+            self.departed_producers.retain(|id, _| self.closed_producers.contains_key(id));
             self.next_sweep = 2 * self.closed_producers.len();
         }
     }

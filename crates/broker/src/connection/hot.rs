@@ -58,7 +58,7 @@ pub(super) fn ack(shard: &Rc<Shard>, connection: &Rc<Connection>, ack: Ack<'_>) 
     let place = {
         let attachments = connection.attachments.borrow();
         let open = attachments.consumers.get(&id).and_then(Attached::place);
-        open.or_else(|| attachments.departed.get(&id).copied())
+        open.or_else(|| attachments.departed.get(&id).and_then(Attached::place))
     };
     consume_at(shard, place?, Command::Ack(ack))
 }

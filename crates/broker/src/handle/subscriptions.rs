@@ -48,8 +48,12 @@ impl Handle {
         T: Send + 'static,
     {
         self.require_topic(name).await?;
-        self.at(name, move |shard, name| async move { work(shard.topic(&name, OpenMode::MustExist).await?).await })
-            .await
+        self.at(name, move |shard, name| async move {
+            let topic = shard.topic(&name, OpenMode::MustExist).await?;
+            let _permit = topic.admit().await?;
+            work(topic).await
+        })
+        .await
     }
 
     /// Runs `work` on a subscription, where its topic lives.
@@ -103,6 +107,7 @@ impl Handle {
         let subscription = subscription.to_owned();
         self.at(name, move |shard, name| async move {
             let topic = shard.readable_topic(&name, true).await?;
+            let _permit = topic.admit().await?;
             let properties = properties.into_iter().collect();
             topic.create_subscription(&subscription, start, properties).await?;
             Ok(())
@@ -116,7 +121,15 @@ impl Handle {
     /// [`Failure`] when it is not there, or has consumers and is not to be deleted by force.
     #[boxed]
     pub async fn delete_subscription(&self, name: &TopicName, subscription: &str, force: bool) -> Result<(), Failure> {
-        self.with_subscription(name, subscription, move |subscription| async move {
+        self.require_topic(name).await?;
+        let wanted = subscription.to_owned();
+        self.at(name, move |shard, name| async move {
+            let topic = shard.topic(&name, OpenMode::MustExist).await?;
+            if !force {
+                topic.reservations_resolved().await;
+            }
+            let _permit = topic.admit().await?;
+            let subscription = topic.subscription(&wanted).ok_or_else(|| Failure::no_subscription(&wanted))?;
             if subscription.consumer_count() > 0 && !force {
                 return Err(Failure::busy("Subscription has active connected consumers"));
             }
@@ -145,7 +158,7 @@ impl Handle {
                 Some(count) => subscription.skip(count),
                 None => subscription.skip_all(),
             }
-            Ok(())
+            Ok(subscription.persist().await?)
         })
         .await
     }
@@ -167,6 +180,7 @@ impl Handle {
             }
             for subscription in chosen {
                 subscription.expire(before).await?;
+                subscription.persist().await?;
             }
             Ok(())
         })

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use plerion_managed_log::OpenMode;
 use plerion_resources::names::{NamespaceName, TopicName};
 use plerion_subscription::{Layout, Position};
 use plerion_topic::{CompactionFigures, Topic};
@@ -95,17 +94,7 @@ impl Handle {
         if self.core().topic_exists(name).await? || self.resources().topics().partitioned(name).await?.is_some() {
             return Err(Failure::exists("This topic already exists"));
         }
-        self.at(name, move |shard, name| async move {
-            let topic = shard.topic(&name, OpenMode::CreateDurably).await?;
-            if let Some(log) = topic.log()
-                && !properties.is_empty()
-            {
-                let properties = properties.into_iter().collect();
-                log.set_properties(properties).await.map_err(plerion_topic::Error::from)?;
-            }
-            Ok(())
-        })
-        .await
+        self.at(name, move |shard, name| async move { shard.create(&name, properties).await }).await
     }
 
     /// Makes sure that the namespace of `name` may have `more` partitions of it.
@@ -156,7 +145,11 @@ impl Handle {
     #[boxed]
     pub async fn unload_topic(&self, name: &TopicName) -> Result<(), Failure> {
         self.require_topic(name).await?;
-        self.at(name, |shard, name| async move { shard.unload(&name).await }).await
+        self.at(name, |shard, name| async move {
+            let _permit = shard.admit(&name).await?;
+            shard.unload(&name).await
+        })
+        .await
     }
 
     /// Lets no more messages into a topic; the last one's place.

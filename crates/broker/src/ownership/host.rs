@@ -135,7 +135,7 @@ impl BundleHost for Host {
     }
 
     fn apply(&self, unit: &Unit, change: Bytes) -> LocalBoxFuture<'static, Result<(), HostFailure>> {
-        self.on(unit, move |shard, bundle| async move { shard.apply_change(&bundle, change) })
+        self.on(unit, move |shard, bundle| async move { shard.apply_change(&bundle, change).await })
     }
 
     fn discard(&self, unit: &Unit) {

@@ -27,7 +27,6 @@ mod tokens;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
 use plerion_ledger::Epoch;
 use plerion_ownership::agent::Input;
 use plerion_ownership::driver::{Chooser, Figures, Handle, HandleError};
@@ -341,16 +340,12 @@ impl Cluster {
         futures::future::join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// Has the new owner of a bundle take acknowledgements that reached this broker; they are durable then.
+    /// Sends a client's command to the owner of a bundle; see [`crate::registry::forwarding`].
     ///
     /// # Errors
-    /// [`Failure`] when it does not say so.
-    pub(crate) async fn forward_ack(&self, to: &str, bundle: &BundleName, ack: Bytes) -> Result<(), Failure> {
-        let answer = self.question(to, Question::Acknowledged(bundle.unit(), ack.into())).await?;
-        match answer.status {
-            204 => Ok(()),
-            _ => Err(Failure::not_ready(String::from_utf8_lossy(&answer.body))),
-        }
+    /// [`Failure`] when that broker does not respond.
+    pub(crate) async fn forward(&self, to: &str, bundle: &BundleName, command: &[u8]) -> Result<PeerAnswer, Failure> {
+        self.question(to, Question::Acknowledged(bundle.unit(), command.into())).await
     }
 
     async fn question(&self, broker: &str, question: Question) -> Result<PeerAnswer, Failure> {

@@ -48,7 +48,7 @@ pub(super) enum Question {
     Rest(PeerRequest),
     /// The non-persistent topics of a namespace that are open there.
     OpenTopics(String),
-    /// To take acknowledgements for a bundle that reached its owner before.
+    /// To execute acknowledgements, or another client command, for a bundle that reached its owner before.
     Acknowledged(BundleName, Vec<u8>),
     /// The moves from there.
     Moves,
@@ -92,19 +92,7 @@ impl Exchange {
                 Some(responder) => responder(request).await,
                 None => refused("the broker has no REST interface".to_owned()),
             },
-            Question::Acknowledged(unit, ack) => {
-                let Some(bundle) = crate::namespaces::BundleName::of(&unit) else {
-                    return refused(format!("{unit} is no bundle"));
-                };
-                let home = self.core.home_of_bundle(&bundle);
-                let handle = crate::Handle::new(self.core.clone());
-                let taken = handle.on(home, move |shard| async move { shard.take_ack(&bundle, ack.into()).await });
-                match taken.await {
-                    Ok(Ok(())) => PeerAnswer { status: 204, body: Vec::new() },
-                    Ok(Err(failure)) => refused(failure.to_string()),
-                    Err(stopped) => refused(stopped.to_string()),
-                }
-            }
+            Question::Acknowledged(_, command) => crate::registry::forwarding::receive(&self.core, &command).await,
             Question::Moves => self.by_cluster(async |cluster| cluster.tell_moves().await).await,
             Question::Cancel(unit) => self.by_cluster(async |cluster| cluster.cancel_for_another(&unit).await).await,
             Question::Epochs => self.by_cluster(async |cluster| cluster.tell_epochs()).await,

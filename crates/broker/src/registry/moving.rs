@@ -7,11 +7,12 @@ use futures::StreamExt;
 use plerion_ledger::Epoch;
 use plerion_ownership::host::{Exported, HostFailure, Sealed};
 use plerion_placement::BrokerId;
+use plerion_topic::Topic;
 use plerion_topic::transfer::{Serving, Source, Standby};
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 
-use super::settled;
+use super::{forwarding, settled};
 use crate::failure::Failure;
 use crate::namespaces::BundleName;
 use crate::shard::Shard;
@@ -109,22 +110,32 @@ impl Shard {
         let changes = self.core.namespaces.changes();
         let imported = Standby::import(self.context.clone(), self.log_context(name.key()), base, state).await;
         let (standby, next) = imported.map_err(|error| failed(name, error))?;
-        for topic in standby.topics() {
+        let topics = standby.take_new_topics();
+        self.registry.moving.borrow_mut().insert(name.clone(), Moving::Here(standby, changes));
+        self.load_overrides(topics).await.map(|()| next)
+    }
+
+    /// Applies the policies of copied topics. Without them a topic would fall back to the default retention and limits.
+    async fn load_overrides(&self, topics: Vec<Rc<Topic>>) -> Result<(), HostFailure> {
+        for topic in topics {
             match self.core.overrides(topic.name()).await {
                 Ok(overrides) => topic.set_overrides(overrides),
-                Err(failure) => tracing::warn!(topic = %topic.name(), %failure, "policies are followed later"),
+                Err(failure) => {
+                    tracing::warn!(topic = %topic.name(), %failure, "failed to load topic policies; aborting the move");
+                    return Err(HostFailure::Unavailable);
+                }
             }
         }
-        self.registry.moving.borrow_mut().insert(name.clone(), Moving::Here(standby, changes));
-        Ok(next)
+        Ok(())
     }
 
     /// Brings a copy up to date.
-    pub(crate) fn apply_change(&self, name: &BundleName, change: Bytes) -> Result<(), HostFailure> {
-        match self.registry.moving.borrow().get(name) {
-            Some(Moving::Here(standby, _)) => standby.apply(change).map_err(|error| failed(name, error)),
-            _ => Err(HostFailure::Unavailable),
-        }
+    pub(crate) async fn apply_change(&self, name: &BundleName, change: Bytes) -> Result<(), HostFailure> {
+        let applied = match self.registry.moving.borrow().get(name) {
+            Some(Moving::Here(standby, _)) => standby.apply(change).map(|()| standby.take_new_topics()),
+            _ => return Err(HostFailure::Unavailable),
+        };
+        self.load_overrides(applied.map_err(|error| failed(name, error))?).await
     }
 
     /// Throws a copy away, if there is one.
@@ -151,16 +162,15 @@ impl Shard {
             self.counters().topic_loaded();
             settled(&self.registry.topics, topic.name().clone(), &Ok(topic.clone()));
         }
-        let shard = self.clone();
-        spawn_local(async move {
-            for topic in topics {
-                if shard.core.namespaces.changes() != changes
-                    && let Err(failure) = shard.apply_policies(&topic).await
-                {
-                    tracing::warn!(topic = %topic.name(), %failure, "changed policies not followed");
+        if self.core.namespaces.changes() != changes {
+            topics.iter().for_each(|topic| topic.invalidate_overrides());
+            let shard = self.clone();
+            spawn_local(async move {
+                for topic in topics {
+                    shard.apply_policies(&topic).await;
                 }
-            }
-        });
+            });
+        }
     }
 
     /// Sends the clients of a bundle to its new owner and closes what is left of it. False if it is not on its way there.
@@ -182,8 +192,8 @@ impl Shard {
         {
             self.switchboard.send_on_to(to, addresses);
         }
+        spawn_local(self.clone().forward_acks(source.clone(), to.clone()));
         if let Some(to) = &to {
-            spawn_local(self.clone().forward_acks(name.clone(), source.clone(), to.clone()));
             self.relay(to, source.relays());
         }
         source.release(to.as_deref(), self.core.settings.current().balancing.ack_grace).await;
@@ -195,19 +205,13 @@ impl Shard {
     }
 
     /// Tells the new owner what clients acknowledge before they know of it, at once: it has not given them much again by then.
-    async fn forward_acks(self: Rc<Self>, name: BundleName, source: Rc<Source>, to: BrokerId) {
-        let Some(cluster) = self.core.cluster.get() else { return };
+    async fn forward_acks(self: Rc<Self>, source: Rc<Source>, to: Option<BrokerId>) {
         let late = futures::stream::unfold(source, async |source| Some((source.next_ack().await, source)));
         let forwarding = late.for_each_concurrent(None, async |ack| {
-            let taken = cluster.forward_ack(&to, &name, ack.bytes.clone()).await;
+            let taken = forwarding::send_ack(&self.core, to.clone(), &ack.bytes).await;
             ack.answer(taken.map_err(|failure| failure.to_string()));
         });
         // Clients know by then.
         let _ = tokio::time::timeout(self.keep_alive(), forwarding).await;
-    }
-
-    /// Takes acknowledgements that reached the owner before.
-    pub(crate) async fn take_ack(self: &Rc<Self>, name: &BundleName, ack: Bytes) -> Result<(), Failure> {
-        Ok(self.bundle(name, None).await?.take_ack(ack).await?)
     }
 }

@@ -253,6 +253,11 @@ impl Dispatcher {
         self.core.consumers.iter().any(|(_, slot)| slot.absent)
     }
 
+    /// Returns the consumers whose places are reserved and that have not reconnected.
+    pub fn absent(&self) -> impl Iterator<Item = &Consumer> {
+        self.core.consumers.iter().filter(|(_, slot)| slot.absent).map(|(_, slot)| &slot.consumer)
+    }
+
     /// Waits no longer for consumers that have not come back: what they have goes to others.
     pub fn forget_absent(&mut self, now_ms: u64) -> Vec<Event> {
         self.core.seats = Seats::default();

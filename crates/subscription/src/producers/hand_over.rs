@@ -40,6 +40,11 @@ impl Producers {
         self.connected.insert(key, kept);
     }
 
+    /// Returns the producers whose places are reserved and that have not reconnected.
+    pub fn absent(&self) -> impl Iterator<Item = &Producer> {
+        self.all().map(|(producer, _)| producer).filter(|producer| self.absent.contains(&producer.key))
+    }
+
     /// Waits no longer for producers that were registered elsewhere. Names the waiting producer that may publish now, if any.
     pub fn forget_absent(&mut self) -> Option<Promotion> {
         let absent = std::mem::take(&mut self.absent);

@@ -220,7 +220,7 @@ impl Subscription {
     ///
     /// # Errors
     /// What the state log says.
-    pub(crate) async fn persist(&self) -> Result<(), Error> {
+    pub async fn persist(&self) -> Result<(), Error> {
         if !self.durable {
             return Ok(());
         }

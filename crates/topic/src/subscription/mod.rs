@@ -13,11 +13,14 @@ use rustc_hash::FxHashMap;
 
 use crate::producer::Flow;
 use crate::rates::{Gate, Rates};
+use crate::transfer::InFlight;
 use crate::{Bundle, Consumer, ConsumerKey, Context, Error, Topic};
 
 mod ack;
+mod moved;
 mod position;
 mod pump;
+mod reader;
 mod seek;
 mod stats;
 mod unused;
@@ -53,6 +56,9 @@ pub struct Subscription {
     deleted: Cell<bool>,
     /// There while its bundle is being moved: what is acknowledged now may be for the next owner.
     leaving: RefCell<Option<Leaving>>,
+    /// Acknowledgements that have yet to reach the next owner.
+    pub(crate) late_acks: InFlight,
+    reader: RefCell<reader::ReaderState>,
     /// Whether the cursor has changes that the state log does not have.
     pub(crate) unsaved: Cell<bool>,
     acks: RefCell<ack::Waiting>,
@@ -154,6 +160,8 @@ impl Subscription {
             seeking: Cell::new(false),
             deleted: Cell::new(false),
             leaving: RefCell::default(),
+            late_acks: InFlight::default(),
+            reader: RefCell::default(),
             unsaved: Cell::new(false),
             acks: RefCell::default(),
             delivered: Flow::default(),
@@ -253,29 +261,13 @@ impl Subscription {
     pub(crate) fn send_on(&self, to: Option<&str>) {
         let consumers = self.consumers();
         self.consumers.borrow_mut().clear();
-        for consumer in &consumers {
-            match to {
-                Some(to) if self.durable => {
-                    self.context.clients.send_consumer_on(consumer.connection, consumer.key, consumer.id, to);
-                }
-                _ => self.context.clients.close_consumer(consumer.connection, consumer.key, consumer.id),
-            }
-        }
+        consumers.iter().for_each(|consumer| consumer.redirect(to));
         let context = self.context.clone();
         tokio::task::spawn_local(async move {
             let on_their_way = context.settings().network.keep_alive_interval;
             tokio::time::sleep(on_their_way).await;
             consumers.iter().for_each(|consumer| context.consumers.remove(consumer.key));
         });
-    }
-
-    /// Counts consumers that were connected at the owner before, and have not come back, as gone.
-    pub(crate) fn forget_absent(self: &Rc<Self>) {
-        if self.dispatcher.borrow().has_absent() {
-            let events = self.dispatcher.borrow_mut().forget_absent(self.context.clock.wall_ms());
-            self.announce(&events);
-            self.pump();
-        }
     }
 
     /// Notes that consumers left.

@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use plerion_managed_log::ManagedLog;
@@ -10,9 +9,6 @@ use plerion_subscription::{Cursor, Layout, Position};
 
 use super::{Subscription, Times};
 use crate::{Error, Topic, facts};
-
-/// How long a subscription that does not survive its consumers waits for one to come back after a seek.
-const LINGER: Duration = Duration::from_secs(60);
 
 /// Where a subscription is to go on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,23 +35,9 @@ impl Subscription {
             self.move_to(target).await
         };
         if !self.durable {
-            self.linger();
+            self.reader_sought();
         }
         outcome
-    }
-
-    /// Has the subscription forgotten if nobody comes back.
-    fn linger(self: &Rc<Self>) {
-        let subscription = Rc::downgrade(self);
-        tokio::task::spawn_local(async move {
-            tokio::time::sleep(LINGER).await;
-            if let Some(subscription) = subscription.upgrade()
-                && subscription.consumer_count() == 0
-                && let Some(topic) = subscription.topic.upgrade()
-            {
-                topic.forget_subscription(&subscription);
-            }
-        });
     }
 
     async fn move_to(self: &Rc<Self>, target: Target) -> Result<(), Error> {

@@ -10,9 +10,9 @@ use plerion_wire::command::{Ack, AckType};
 use prost::Message;
 use tokio::sync::Notify;
 
-use super::format;
+use super::{Permit, format};
 use crate::subscription::{AckRequest, Piece};
-use crate::{Bundle, Context, Error, Subscription};
+use crate::{Bundle, Context, Error, Subscription, Topic};
 
 /// So many wait for the new owner at most; what is beyond that is delivered again.
 const MOST: usize = 100_000;
@@ -25,6 +25,8 @@ pub struct LateAck {
     subscription: Weak<Subscription>,
     context: Rc<Context>,
     request: Option<AckRequest>,
+    /// Holds later commands of the subscription back.
+    _in_flight: Permit,
 }
 
 impl LateAck {
@@ -72,8 +74,9 @@ impl LateAcks {
             cumulative: ack.ack_type == AckType::Cumulative,
             ids: ids.collect(),
         };
+        let _in_flight = subscription.late_acks.begin();
         let (context, subscription) = (subscription.context.clone(), Rc::downgrade(subscription));
-        queue.push_back(LateAck { bytes: ack.encode_to_vec().into(), subscription, context, request });
+        queue.push_back(LateAck { bytes: ack.encode_to_vec().into(), subscription, context, request, _in_flight });
         self.more.notify_one();
     }
 
@@ -115,9 +118,30 @@ impl Bundle {
     /// # Errors
     /// If they cannot be understood, or what the state log says.
     pub async fn take_ack(&self, bytes: Bytes) -> Result<(), Error> {
+        let name = acknowledged_topic(&bytes)?;
+        match self.topics().into_iter().find(|topic| topic.name().as_str() == name) {
+            Some(topic) => topic.take_ack(bytes).await,
+            None => Ok(()),
+        }
+    }
+}
+
+/// Returns the name of the topic that [`LateAck::bytes`] are for.
+///
+/// # Errors
+/// If they are malformed.
+pub fn acknowledged_topic(bytes: &[u8]) -> Result<String, Error> {
+    Ok(format::Ack::decode(bytes).map_err(format::malformed)?.topic)
+}
+
+impl Topic {
+    /// Applies acknowledgements that reached a previous owner, durably. Their subscription may be gone.
+    ///
+    /// # Errors
+    /// If they are malformed, or the state log fails.
+    pub async fn take_ack(&self, bytes: Bytes) -> Result<(), Error> {
         let ack = format::Ack::decode(bytes).map_err(format::malformed)?;
-        let topic = self.topics().into_iter().find(|topic| topic.name().as_str() == ack.topic);
-        let Some(subscription) = topic.and_then(|topic| topic.subscription(&ack.subscription)) else { return Ok(()) };
+        let Some(subscription) = self.subscription(&ack.subscription) else { return Ok(()) };
         let pieces = ack.ids.into_iter().map(|id| Piece { at: id.id.into(), left: id.left, batch_size: id.batch_size });
         subscription.take_ack(ack.cumulative, pieces);
         subscription.persist().await

@@ -45,6 +45,8 @@ pub(super) struct Topic {
     /// What deduplication knows, if the topic has it.
     #[prost(message, optional, tag = "6")]
     pub(super) marks: Option<Marks>,
+    #[prost(message, optional, tag = "7")]
+    pub(super) sessions: Option<super::sessions::Sessions>,
 }
 
 /// Everyone who is attached or waits.
@@ -139,7 +141,7 @@ struct Keys {
 
 /// A position.
 #[derive(Clone, Copy, PartialEq, Message)]
-pub(super) struct Id {
+pub(crate) struct Id {
     #[prost(sint64, tag = "1")]
     ledger: i64,
     #[prost(sint64, tag = "2")]

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::LateAck;
 use super::format::{self, Change, VERSION};
+use super::gate::Phase;
 use super::turns::{TURN, Turns};
 use crate::{Bundle, ConnectionId, Error, Relay, Topic};
 
@@ -52,8 +53,8 @@ enum Stage {
 
 struct Told {
     topic: Weak<Topic>,
-    /// How often producers had come and gone.
-    producers: Option<u64>,
+    /// How often producers had come and gone, and the stored topic epoch.
+    producers: Option<(u64, Option<u64>)>,
     /// The last sequence ids.
     marks: HashMap<Box<str>, i64>,
 }
@@ -144,7 +145,8 @@ impl Source {
                 producers: None,
                 marks: HashMap::new(),
             });
-            let came_and_went = topic.producers.borrow().rules.changes();
+            let came_and_went =
+                (topic.producers.borrow().rules.changes(), topic.log().and_then(|log| log.topic_epoch()));
             let producers = (known.producers.replace(came_and_went) != Some(came_and_went)).then(|| {
                 let producers = topic.producers.borrow();
                 let all = producers.rules.all().map(|(producer, waits)| format::Producer::new(producer, waits));
@@ -187,11 +189,12 @@ impl Source {
     /// Why that cannot be. The owner is to [`resume`](Self::resume), as it is when it takes too long.
     pub async fn cut(&self) -> Result<Sealed, Error> {
         let logs = self.logs()?;
+        self.check_stage(Stage::Following)?;
+        self.bundle.gate.pause().await;
+        self.check_stage(Stage::Following)?;
         // Ledgers may be being made and rows written: the clients need not wait for that.
         logs.still().await?;
-        if self.stage.get() != Stage::Following {
-            return Err(plerion_managed_log::Error::Closed.into());
-        }
+        self.check_stage(Stage::Following)?;
         check_marks(&self.bundle)?;
         self.stage.set(Stage::Cut);
         logs.hold();
@@ -200,7 +203,7 @@ impl Source {
         let subscriptions: Vec<_> = topics.iter().flat_map(|topic| topic.subscriptions()).collect();
         subscriptions.iter().for_each(|subscription| subscription.suspend());
         logs.still().await?;
-        self.check_cut()?;
+        self.check_stage(Stage::Cut)?;
         // What is acknowledged before this moment is in the seal, and what comes after it is told by itself.
         for subscription in &subscriptions {
             subscription.save_or_warn();
@@ -208,12 +211,13 @@ impl Source {
         }
         let mut last = self.changes()?.unwrap_or_else(|| Change { version: VERSION, ..Change::default() });
         let seal = logs.seal().await?;
-        self.check_cut()?;
+        self.check_stage(Stage::Cut)?;
         let mut told = self.told.borrow_mut();
         for topic in &topics {
             let Some(known) = told.get_mut(&Rc::as_ptr(topic).addr()) else { continue };
-            if let Some(marks) = known.marks(topic) {
-                last.topics.push(format::Topic { marks: Some(marks), ..news(topic) });
+            let (marks, sessions) = (known.marks(topic), topic.export_sessions());
+            if marks.is_some() || sessions.is_some() {
+                last.topics.push(format::Topic { marks, sessions, ..news(topic) });
             }
         }
         self.tell(Ok(last));
@@ -222,11 +226,8 @@ impl Source {
         Ok(Sealed { changes: self.sent.get().saturating_sub(1), seal })
     }
 
-    fn check_cut(&self) -> Result<(), Error> {
-        match self.stage.get() {
-            Stage::Cut => Ok(()),
-            _ => Err(plerion_managed_log::Error::Closed.into()),
-        }
+    fn check_stage(&self, expected: Stage) -> Result<(), Error> {
+        if self.stage.get() == expected { Ok(()) } else { Err(plerion_managed_log::Error::Closed.into()) }
     }
 
     /// Undoes a cut: SENDs that wait are stored, in order, and everything goes on. False if it is too late for that.
@@ -246,6 +247,7 @@ impl Source {
             subscription.resume();
         }
         self.bundle.late.resume();
+        self.bundle.gate.set(Phase::Serving);
         true
     }
 
@@ -259,6 +261,7 @@ impl Source {
             logs.give_up();
         }
         self.bundle.late.give_up();
+        self.bundle.gate.set(Phase::Moved);
         // The next owner is getting ready. When it is, the clients are told at once.
         let topics = self.bundle.topics().into_iter();
         self.turns.replace(Turns::new(topics.map(|topic| (topic.clone(), topic.connections())).collect()));

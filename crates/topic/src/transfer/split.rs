@@ -38,6 +38,13 @@ impl Split {
         };
         let number = |path: &str| known.get_or_init(homes).get(path).copied().unwrap_or(usize::MAX);
         let logs = logs::Split::begin(&parent.state_log, state_logs, number).await?;
+        // Operations that the parent admitted must also finish before a child is cut.
+        let (admitting, permits): (_, Vec<_>) =
+            (parent.clone(), children.iter().map(|child| child.gate.operations.begin()).collect());
+        tokio::task::spawn_local(async move {
+            admitting.gate.operations.drained().await;
+            drop(permits);
+        });
         let topics = parent.topics();
         for topic in &topics {
             if let Some(child) = children.get(child(topic.name())) {

@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap};
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,10 +15,8 @@ use plerion_subscription::producers;
 use tokio::task::spawn_local;
 
 use super::format::{self, Change};
-use crate::{Bundle, Context, Error, Subscription, Topic};
+use crate::{Bundle, Context, Error, Topic};
 
-/// How long the clients of the owner before count as present.
-const PRESENCE: Duration = Duration::from_secs(3);
 /// How long the owner before has to close its ledgers itself.
 const SETTLE_AFTER: Duration = Duration::from_secs(2);
 /// How long an attempt to close what it left open waits for the next.
@@ -30,6 +28,8 @@ pub struct Standby {
     bundle: Rc<Bundle>,
     logs: logs::Standby,
     topics: RefCell<BTreeMap<Arc<str>, Rc<Topic>>>,
+    /// The paths of the topics that [`take_new_topics`](Self::take_new_topics) has not returned yet.
+    new: RefCell<Vec<Arc<str>>>,
 }
 
 /// A bundle that is served now.
@@ -57,7 +57,7 @@ impl Standby {
         let (logs, followed) = logs::Standby::new(logs, base, first)?;
         let bundle = Bundle::new(logs.state_log().clone());
         let busy: Vec<_> = topics.iter().filter(|topic| topic.busy).map(|topic| Arc::from(&*topic.path)).collect();
-        let standby = Self { context, bundle, logs, topics: RefCell::default() };
+        let standby = Self { context, bundle, logs, topics: RefCell::default(), new: RefCell::default() };
         standby.follow(followed, topics)?;
         match standby.logs.make_next(busy).await {
             Ok(next) => Ok((standby, next)),
@@ -84,6 +84,11 @@ impl Standby {
         self.topics.borrow().values().cloned().collect()
     }
 
+    /// Returns the topics that were added since the last call. The owner may open topics at any time before the cut.
+    pub fn take_new_topics(&self) -> Vec<Rc<Topic>> {
+        self.new.take().iter().filter_map(|path| self.topics.borrow().get(path).cloned()).collect()
+    }
+
     fn follow(&self, followed: Vec<Followed>, news: Vec<format::Topic>) -> Result<(), Error> {
         let names: HashMap<_, _> = news.iter().map(|topic| (&*topic.path, &*topic.name)).collect();
         let mut topics = self.topics.borrow_mut();
@@ -94,6 +99,7 @@ impl Standby {
                     let name = name.parse().map_err(format::malformed)?;
                     let topic = Topic::assemble(self.context.clone(), &self.bundle, name, opened)?;
                     topic.subscriptions().iter().for_each(|subscription| subscription.suspend());
+                    self.new.borrow_mut().push(path.clone());
                     topics.insert(path, topic);
                 }
                 Step::Closed => {
@@ -133,12 +139,8 @@ impl Standby {
         for topic in &topics {
             topic.dedup.borrow_mut().distrust_record();
             topic.subscriptions().iter().for_each(|subscription| subscription.resume());
+            topic.resume_sessions();
         }
-        let attended: Vec<_> = topics.iter().map(Rc::downgrade).collect();
-        spawn_local(async move {
-            tokio::time::sleep(PRESENCE).await;
-            attended.iter().filter_map(Weak::upgrade).for_each(|topic| topic.forget_absent());
-        });
         spawn_local(settle(served));
         Ok(Serving { bundle: self.bundle, topics })
     }
@@ -200,7 +202,10 @@ impl Topic {
     }
 
     /// Makes a copy take over what its owner knows of producers and consumers.
-    fn follow_clients(&self, news: format::Topic) -> Result<(), Error> {
+    fn follow_clients(self: &Rc<Self>, news: format::Topic) -> Result<(), Error> {
+        if let Some(sessions) = news.sessions {
+            self.import_sessions(sessions);
+        }
         if let Some(all) = news.producers {
             let epoch = self.log().and_then(ManagedLog::topic_epoch);
             let mut rules = producers::Producers::new(epoch, 0);
@@ -229,14 +234,5 @@ impl Topic {
             }
         }
         Ok(())
-    }
-
-    /// Counts the clients of the owner before that have not come back as gone.
-    fn forget_absent(self: &Rc<Self>) {
-        let promotion = self.producers.borrow_mut().rules.forget_absent();
-        if let Some(promotion) = promotion {
-            self.promote(promotion);
-        }
-        self.subscriptions().iter().for_each(Subscription::forget_absent);
     }
 }

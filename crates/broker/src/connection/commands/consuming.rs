@@ -17,10 +17,11 @@ use plerion_wire::proto::{
 };
 use tokio::task::spawn_local;
 
-use super::{Begun, Caller, producing::properties, schemas};
+use super::{Begun, Caller, producing::properties, requests, schemas};
 use crate::addresses::Advertised;
 use crate::connection::{Attached, Attempt, Connection, Consumes, forget};
 use crate::failure::Failure;
+use crate::registry::forwarding::{Request, Response};
 use crate::shard::Shard;
 use crate::stats::{timestamp, type_name};
 use plerion_auth::Operation;
@@ -105,7 +106,12 @@ async fn create(caller: &Caller, attempt: Attempt, command: CommandSubscribe) ->
     caller.authorize(&Operation::Consume(&name, &command.subscription)).await?;
     let home = caller.shard.home_of(&name).await?;
     let (connection, client) = (caller.connection.id, caller.connection.facts());
-    let what = Arc::new(Consumes { topic: name.clone(), subscription: command.subscription.clone() });
+    let what = Arc::new(Consumes {
+        topic: name.clone(),
+        subscription: command.subscription.clone(),
+        name: command.consumer_name().to_owned(),
+        read_compacted: command.read_compacted(),
+    });
     let work = move |shard: Rc<Shard>| async move {
         let may_create_topic = command.force_topic_creation != Some(false);
         let topic = shard.readable_topic(&name, may_create_topic).await?;
@@ -127,7 +133,7 @@ async fn create(caller: &Caller, attempt: Attempt, command: CommandSubscribe) ->
             return Err(Failure::not_allowed(why));
         }
         let subscribe = async |topic: Rc<plerion_topic::Topic>| {
-            shard.unless_held(connection, || topic.subscribe(new.clone())).await
+            shard.unless_held(connection, || topic.join(Some(&new.subscription), || topic.subscribe(new.clone()))).await
         };
         Ok::<_, Failure>((home, shard.with_open(&topic, may_create_topic, subscribe).await?.key, what))
     };
@@ -194,12 +200,17 @@ fn key_shared(meta: &proto::KeySharedMeta) -> KeyShared {
 /// Closes a consumer; what it has not acknowledged goes to others.
 pub(super) fn close(caller: Caller, command: &CommandCloseConsumer) {
     let (id, request_id) = (command.consumer_id, command.request_id);
-    let closed = caller.connection.attachments.borrow_mut().consumers.remove(&id);
-    let Some((home, key)) = closed.and_then(|slot| slot.place()) else { return caller.succeed(request_id) };
+    let closed = {
+        let attachments = &mut *caller.connection.attachments.borrow_mut();
+        attachments.consumers.remove(&id).or_else(|| attachments.departed.remove(&id))
+    };
+    let Some(Attached::Open { home, key, reply }) = closed else { return caller.succeed(request_id) };
     spawn_local(async move {
         let closing = caller.shard.on(home, move |shard| async move {
             if let Some(consumer) = shard.context.consumers.get(key) {
                 consumer.close();
+                // If forwarding fails, the reservation expires by itself.
+                let _ = requests::execute(shard, consumer, reply, Request::Close).await;
             }
         });
         // A broker that stops meanwhile closes the consumer too.
@@ -223,11 +234,9 @@ impl Connection {
     pub(crate) fn consumer_closed_by_broker(&self, place: (u16, ConsumerKey), id: u64, next: Option<Advertised>) {
         {
             let attachments = &mut *self.attachments.borrow_mut();
-            if !forget(&mut attachments.consumers, id, place) {
-                return;
-            }
+            let Some(closed) = forget(&mut attachments.consumers, id, place) else { return };
             if next.is_some() {
-                attachments.departed.insert(id, place);
+                attachments.departed.insert(id, closed);
             }
         }
         let next = next.unwrap_or_default();
@@ -246,25 +255,31 @@ async fn with_consumer<F, T>(
     caller: &Caller,
     id: u64,
     missing: ServerError,
-    work: impl FnOnce(Rc<Consumer>) -> F + Send + 'static,
+    work: impl FnOnce(Rc<Shard>, Rc<Consumer>, Arc<Consumes>) -> F + Send + 'static,
 ) -> Result<T, Failure>
 where
     F: Future<Output = Result<T, Failure>> + 'static,
     T: Send + 'static,
 {
     let gone = || Failure::new(missing, "Consumer not found");
-    let (home, key, what) = match caller.connection.attachments.borrow().consumers.get(&id) {
+    let (home, key, what) = match caller.connection.attachments.borrow().consumer(id) {
         Some(Attached::Open { home, key, reply }) => (*home, *key, reply.clone()),
         _ => return Err(gone()),
     };
     caller.authorize(&Operation::Consume(&what.topic, &what.subscription)).await?;
     let found = caller.shard.on(home, move |shard| async move {
         match shard.context.consumers.get(key) {
-            Some(consumer) => Some(work(consumer).await),
+            Some(consumer) => Some(work(shard, consumer, what).await),
             None => None,
         }
     });
     found.await?.ok_or_else(gone)?
+}
+
+/// Executes a request of the consumer `id`, wherever its subscription is served.
+async fn execute(caller: &Caller, id: u64, request: Request) -> Result<Response, Failure> {
+    let work = move |shard, consumer, what| requests::execute(shard, consumer, what, request);
+    with_consumer(caller, id, ServerError::MetadataError, work).await
 }
 
 /// Ends a subscription for good.
@@ -272,8 +287,7 @@ pub(super) fn unsubscribe(caller: Caller, command: &CommandUnsubscribe) {
     let (id, request_id) = (command.consumer_id, command.request_id);
     let force = command.force.unwrap_or(false);
     caller.respond(request_id, move |caller| async move {
-        let work = move |consumer: Rc<Consumer>| async move { Ok(consumer.unsubscribe(force).await?) };
-        with_consumer(&caller, id, ServerError::MetadataError, work).await?;
+        execute(&caller, id, Request::Unsubscribe { force }).await?;
         caller.connection.attachments.borrow_mut().consumers.remove(&id);
         Ok(CommandSuccess { request_id, schema: None })
     });
@@ -293,15 +307,7 @@ pub(super) fn seek(caller: Caller, command: CommandSeek) {
                 return Err(Failure::not_allowed("SEEK needs a message id or a publish time"));
             }
         };
-        let work = move |consumer: Rc<Consumer>| async move {
-            match &consumer.subscription {
-                Seat::Persistent(subscription) => Ok(subscription.seek(target).await?),
-                Seat::NonPersistent(_) => {
-                    Err(Failure::not_allowed("Seek operation is not supported on a non-persistent topic"))
-                }
-            }
-        };
-        with_consumer(&caller, command.consumer_id, ServerError::MetadataError, work).await?;
+        execute(&caller, command.consumer_id, Request::Seek(target)).await?;
         Ok(CommandSuccess { request_id, schema: None })
     });
 }
@@ -310,13 +316,11 @@ pub(super) fn seek(caller: Caller, command: CommandSeek) {
 pub(super) fn last_message_id(caller: Caller, command: &CommandGetLastMessageId) {
     let (id, request_id) = (command.consumer_id, command.request_id);
     caller.respond(request_id, move |caller| async move {
-        let work = move |consumer: Rc<Consumer>| async move {
-            match &consumer.subscription {
-                Seat::Persistent(subscription) => {
-                    let partition = subscription.partition();
-                    Ok((subscription.last_message().await?, partition))
-                }
-                Seat::NonPersistent(_) => Err(Failure::not_allowed("a non-persistent topic keeps no messages")),
+        let work = move |shard, consumer, what: Arc<Consumes>| async move {
+            let partition = what.topic.partition_index();
+            match requests::execute(shard, consumer, what, Request::LastMessage).await? {
+                Response::LastMessage(last) => Ok((last, partition)),
+                Response::Done => Err(Failure::not_ready("the topic's owner did not return the last message ID")),
             }
         };
         let (last, partition) = with_consumer(&caller, id, ServerError::MetadataError, work).await?;
@@ -343,7 +347,7 @@ pub(super) fn last_message_id(caller: Caller, command: &CommandGetLastMessageId)
 pub(super) fn stats(caller: Caller, command: &CommandConsumerStats) {
     let (id, request_id) = (command.consumer_id, command.request_id);
     caller.respond(request_id, move |caller| async move {
-        let work = move |consumer: Rc<Consumer>| async move { Ok(figures(&consumer, request_id)) };
+        let work = move |_, consumer: Rc<Consumer>, _| async move { Ok(figures(&consumer, request_id)) };
         match with_consumer(&caller, id, ServerError::ConsumerNotFound, work).await {
             Ok(response) => Ok(response),
             Err(failure) => Ok(CommandConsumerStatsResponse {

@@ -22,6 +22,7 @@ mod consuming;
 mod listing;
 mod lookup;
 mod producing;
+mod requests;
 mod revoked;
 mod schemas;
 

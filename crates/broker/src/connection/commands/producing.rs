@@ -14,6 +14,7 @@ use crate::addresses::Advertised;
 use crate::connection::attachments::Ticket;
 use crate::connection::{Attached, Attempt, Connection, Produces, forget};
 use crate::failure::Failure;
+use crate::registry::forwarding::{self, Command};
 use crate::shard::Shard;
 use plerion_auth::Operation;
 
@@ -42,6 +43,7 @@ pub(super) fn open(caller: Caller, command: CommandProducer) {
             None => {}
         }
         attachments.forget_closed(caller.shard.clock().monotonic(), caller.shard.keep_alive());
+        attachments.departed_producers.remove(&id);
         let ticket = attachments.ticket();
         attachments.producers.insert(id, Attached::Opening(ticket));
         Attempt { connection: caller.connection.id, id, request_id, ticket }
@@ -122,8 +124,9 @@ async fn create(caller: &Caller, attempt: Attempt, command: CommandProducer) -> 
             schema_version,
             metadata: properties(command.metadata),
         };
-        let attach =
-            async |topic: Rc<plerion_topic::Topic>| shard.unless_held(connection, || topic.attach(new.clone())).await;
+        let attach = async |topic: Rc<plerion_topic::Topic>| {
+            shard.unless_held(connection, || topic.join(None, || topic.attach(new.clone()))).await
+        };
         let producer = shard.with_open(&topic, true, attach).await?;
         Ok(Opened { home, key: producer.key, what: Produces { topic: name, success: producer.success() } })
     };
@@ -148,6 +151,7 @@ async fn initial_subscription(
         let why = "Could not create the initial subscription due to the auto subscription creation is not allowed.";
         return Err(Failure::not_allowed(why));
     }
+    let _permit = topic.admit().await?;
     match topic.create_subscription(subscription, Start::Earliest, Default::default()).await {
         Ok(_) | Err(plerion_topic::Error::SubscriptionExists(_)) => Ok(()),
         Err(error) => Err(error.into()),
@@ -163,17 +167,21 @@ pub(super) fn close(caller: Caller, command: &CommandCloseProducer) {
         if closed.is_some() {
             attachments.producer_closed(id, caller.shard.clock().monotonic());
         }
-        closed
+        closed.or_else(|| attachments.departed_producers.remove(&id))
     };
-    let Some((home, key)) = closed.and_then(|slot| slot.place()) else { return caller.succeed(request_id) };
+    let Some(Attached::Open { home, key, reply }) = closed else { return caller.succeed(request_id) };
     spawn_local(async move {
-        let closing = caller.shard.on(home, move |shard| async move {
-            if let Some(producer) = shard.context.producers.get(key) {
-                producer.close().await;
-            }
+        let has_moved = caller.shard.on(home, move |shard| async move {
+            let Some(producer) = shard.context.producers.get(key) else { return true };
+            producer.close().await;
+            producer.topic.admit().await.is_err()
         });
         // A broker that stops meanwhile closes the producer too.
-        let _ = closing.await;
+        if has_moved.await.unwrap_or(false) {
+            let close = Command::CloseProducer { name: reply.success.producer_name };
+            // If this fails, the reservation expires by itself.
+            let _ = forwarding::send(&caller.shard.core, &reply.topic, close).await;
+        }
         caller.succeed(request_id);
     });
 }
@@ -215,7 +223,7 @@ impl Connection {
             Some(Attached::Open { reply, .. }) => reply.success.request_id,
             _ => return,
         };
-        if forget(producers, id, place) {
+        if forget(producers, id, place).is_some() {
             self.send_error(request_id, error, message);
         }
     }
@@ -224,8 +232,9 @@ impl Connection {
     pub(crate) fn producer_closed_by_broker(&self, place: (u16, ProducerKey), id: u64, next: Option<Advertised>) {
         {
             let mut attachments = self.attachments.borrow_mut();
-            if !forget(&mut attachments.producers, id, place) {
-                return;
+            let Some(closed) = forget(&mut attachments.producers, id, place) else { return };
+            if next.is_some() {
+                attachments.departed_producers.insert(id, closed);
             }
             attachments.producer_closed(id, self.clock.monotonic());
         }
