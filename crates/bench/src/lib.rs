@@ -8,6 +8,7 @@
 //! One scenario needs no broker: `journal` loads the store that a standalone broker writes to.
 
 mod args;
+pub mod bus;
 mod checksum;
 mod connection;
 mod engine;
