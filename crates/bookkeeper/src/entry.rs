@@ -57,19 +57,19 @@ pub struct Sealed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Mismatch {
     /// Too short to hold header and digest.
-    #[error("{0} bytes are too few for an entry")]
+    #[error("truncated entry of {0} bytes")]
     Short(usize),
     /// The digest is not that of the bytes.
-    #[error("the digest does not match")]
+    #[error("digest mismatch")]
     Digest,
     /// It is an entry of another ledger.
-    #[error("it is an entry of ledger {0}")]
+    #[error("received an entry of ledger {0} instead")]
     Ledger(LedgerId),
     /// It is another entry.
-    #[error("it is entry {0}")]
+    #[error("received entry {0} instead")]
     Entry(i64),
     /// Its header contradicts itself.
-    #[error("its header contradicts itself")]
+    #[error("inconsistent entry header")]
     Header,
 }
 

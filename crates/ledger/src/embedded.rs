@@ -92,7 +92,7 @@ impl EmbeddedStore {
         if let Err(error) =
             engine.raise_ceiling().and_then(|()| engine.supply.restock_reserve(engine.config.reserve_bytes))
         {
-            tracing::error!(%error, "the ledger directory takes no writes at present");
+            tracing::error!(%error, "failed to write to the ledger directory; will retry");
         }
         let mut journals = Vec::new();
         for number in 0..engine.journals.len() {
@@ -154,13 +154,13 @@ fn spawn(name: String, work: impl FnOnce() + Send + 'static) -> std::io::Result<
 
 fn validate(config: &Config) -> Result<(), OpenError> {
     if config.journals == 0 || config.read_threads == 0 {
-        return Err(OpenError::Config("a ledger store needs at least one journal and one reading thread"));
+        return Err(OpenError::Config("a ledger store needs at least one journal and one read thread"));
     }
     if config.segment_bytes.max(config.first_segment_bytes) > 2 << 30 {
-        return Err(OpenError::Config("a segment must not be longer than 2 GiB"));
+        return Err(OpenError::Config("the segment size must not exceed 2 GiB"));
     }
     if config.batch_bytes > 64 << 20 {
-        return Err(OpenError::Config("a batch must not be longer than 64 MiB"));
+        return Err(OpenError::Config("the batch size must not exceed 64 MiB"));
     }
     Ok(())
 }
@@ -177,7 +177,7 @@ fn engine_of(
         if supply::is_long_enough(length, config.segment_bytes) && supply.ready() < config.journals {
             supply.adopt(number, file, length);
         } else if let Err(error) = disk.remove(&layout::segment_name(number)) {
-            tracing::warn!(number, %error, "a spare segment could not be removed");
+            tracing::warn!(number, %error, "failed to remove a spare segment");
         }
     }
     let engine = Engine {
@@ -205,7 +205,7 @@ fn engine_of(
         segment.deletes().into_iter().for_each(|ledger| engine.deleted.insert(ledger));
     }
     for (segment, offset, length) in contents.damage {
-        engine.report_damage(segment, offset, length, "found at start");
+        engine.report_damage(segment, offset, length, "detected at startup");
     }
     engine.metrics.segments.set(engine.segments.len() as u64);
     engine
@@ -218,7 +218,7 @@ fn prepare(engine: &Engine) {
         while rate() > 0 && engine.supply.ready() < engine.journals.len() && !engine.preparation.is_stopped() {
             let pause = |bytes| engine.preparation.pause(Duration::from_secs_f64(bytes as f64 / rate() as f64));
             if let Err(error) = engine.supply.fill(engine.config.segment_bytes, pause) {
-                tracing::warn!(%error, "no segment could be prepared");
+                tracing::warn!(%error, "failed to preallocate a segment");
                 break;
             }
         }

@@ -19,7 +19,7 @@ pub enum AppendError {
     #[error("ledger {0} is closed")]
     Closed(LedgerId),
     /// The store cannot take more at present (disk full, say); nothing was stored. Worth a retry later.
-    #[error("ledger store refuses appends: {0}")]
+    #[error("ledger store rejects appends: {0}")]
     Unavailable(Arc<str>),
     /// The store takes no entry that long; nothing was stored.
     #[error("an entry of {size} bytes is too long, at most {max} are allowed")]
@@ -30,7 +30,7 @@ pub enum AppendError {
         max: usize,
     },
     /// Writing or syncing failed: the entry may or may not be found by the ledger's next owner.
-    #[error("append to ledger {ledger} failed, its outcome is open: {cause}")]
+    #[error("append to ledger {ledger} failed with an unknown outcome: {cause}")]
     Indeterminate {
         /// The ledger.
         ledger: LedgerId,
@@ -64,7 +64,7 @@ pub enum ReadError {
         place: Arc<str>,
     },
     /// The disk failed.
-    #[error("reading ledger {ledger} failed: {cause}")]
+    #[error("failed to read ledger {ledger}: {cause}")]
     Io {
         /// The ledger.
         ledger: LedgerId,

@@ -21,19 +21,19 @@ pub enum Error {
         found: Option<u64>,
     },
     /// There is no row to delete.
-    #[error("there is no row at {path}")]
+    #[error("no metadata record at {path}")]
     NotFound {
         /// The path asked for.
         path: String,
     },
     /// A row that was to be created exists.
-    #[error("a row exists at {path}")]
+    #[error("a metadata record already exists at {path}")]
     AlreadyExists {
         /// The row's path.
         path: String,
     },
     /// A row with rows below it cannot be deleted: delete those first.
-    #[error("{path} has rows below it; delete those first")]
+    #[error("{path} has child records; delete those first")]
     NotEmpty {
         /// The path of the row that stays.
         path: String,
@@ -61,7 +61,7 @@ pub enum Error {
         why: String,
     },
     /// The write may or may not have happened: read the row back before deciding anything.
-    #[error("it is unknown whether the write to {path} happened ({why}); read it back")]
+    #[error("the write to {path} has an unknown outcome: {why}")]
     UnknownOutcome {
         /// The path written to.
         path: String,
@@ -72,7 +72,7 @@ pub enum Error {
     #[error("the metadata store is closed")]
     Closed,
     /// A stored row cannot be understood.
-    #[error("the stored row at {path} is corrupt: {why}")]
+    #[error("the metadata record at {path} is corrupt: {why}")]
     Corrupt {
         /// The row's path.
         path: String,

@@ -39,10 +39,10 @@ pub enum OpenStoreError {
     #[error(transparent)]
     Embedded(#[from] OpenError),
     /// An embedded store has no file.
-    #[error("`embedded:` names no file and this program has none for it: use embedded:FILE")]
+    #[error("`embedded:` has no default file here: use embedded:FILE")]
     NoFile,
     /// The servers cannot be reached, or refuse.
-    #[error("cannot open the metadata store {url}: {source}")]
+    #[error("failed to open the metadata store {url}: {source}")]
     Servers {
         /// Which store.
         url: StoreUrl,
@@ -50,7 +50,7 @@ pub enum OpenStoreError {
         source: Error,
     },
     /// This program was built without the engine.
-    #[error("this program was built without the engine of {url}")]
+    #[error("this build has no support for {url}")]
     NotBuilt {
         /// Which store.
         url: StoreUrl,

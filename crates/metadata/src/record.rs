@@ -56,7 +56,7 @@ impl fmt::Display for Expect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Any => f.write_str("any version"),
-            Self::Absent => f.write_str("no row"),
+            Self::Absent => f.write_str("no record"),
             Self::Version(version) => write!(f, "version {version}"),
         }
     }

@@ -35,13 +35,13 @@ pub enum StoreUrl {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UrlError {
     /// It begins as no known kind of store does.
-    #[error("{url:?} names no metadata store: use memory:, embedded:, zk:HOST:PORT or etcd:http://HOST:PORT")]
+    #[error("unsupported metadata store URL {url:?}: use memory:, embedded:, zk:HOST:PORT or etcd:http://HOST:PORT")]
     UnknownScheme {
         /// The text.
         url: String,
     },
     /// A server lacks its host or port.
-    #[error("{server:?} in {url:?} is no server: HOST:PORT is expected")]
+    #[error("invalid server {server:?} in {url:?}: expected HOST:PORT")]
     BadServer {
         /// The text.
         url: String,

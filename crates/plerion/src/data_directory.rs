@@ -50,13 +50,12 @@ pub(crate) enum Error {
     Newer { path: PathBuf, found: u32 },
     /// It holds something else.
     #[error(
-        "{} is not a data directory of Plerion's ({why}), and is left as it is: choose an empty or new directory with \
-         --data",
+        "{} is not a Plerion data directory ({why}) and was not modified: choose an empty or new directory with --data",
         path.display()
     )]
     Foreign { path: PathBuf, why: String },
     /// The file system refused.
-    #[error("cannot {what} in data directory {}: {cause}", path.display())]
+    #[error("failed to {what} in data directory {}: {cause}", path.display())]
     Io { path: PathBuf, what: &'static str, cause: io::Error },
 }
 
@@ -72,9 +71,12 @@ impl DataDirectory {
     /// asked for.
     pub(crate) fn open(path: &Path, wipe: Wipe) -> Result<Self, Error> {
         let failed = |what| move |cause| Error::Io { path: path.to_owned(), what, cause };
-        fs::create_dir_all(path).map_err(failed("create the directory itself"))?;
+        fs::create_dir_all(path).map_err(failed("create the directory"))?;
         if let Some(name) = foreign_entry(path).map_err(failed("list entries"))? {
-            return Err(Error::Foreign { path: path.to_owned(), why: format!("it has {name}, but no file {FORMAT}") });
+            return Err(Error::Foreign {
+                path: path.to_owned(),
+                why: format!("it contains {name} but no {FORMAT} file"),
+            });
         }
         let lock = OpenOptions::new().create(true).append(true).open(path.join(LOCK)).map_err(failed("open LOCK"))?;
         lock.try_lock().map_err(|error| match error {
@@ -83,9 +85,9 @@ impl DataDirectory {
         })?;
 
         let format = read_format(path)?;
-        let interrupted = path.join(WIPE).try_exists().map_err(failed("look for WIPE"))?;
+        let interrupted = path.join(WIPE).try_exists().map_err(failed("check for WIPE"))?;
         if wipe == Wipe::Everything || interrupted {
-            delete_everything(path).map_err(failed("delete what is there"))?;
+            delete_everything(path).map_err(failed("delete the contents"))?;
             write_format(path).map_err(failed("write FORMAT"))?;
         } else if let Some(found) = format {
             if found > CURRENT {
@@ -96,7 +98,7 @@ impl DataDirectory {
         }
         let directory = Self { path: path.to_owned(), _lock: lock };
         for part in [directory.ledgers(), directory.metadata()] {
-            fs::create_dir_all(part).map_err(failed("make a part"))?;
+            fs::create_dir_all(part).map_err(failed("create a subdirectory"))?;
         }
         Ok(directory)
     }
@@ -105,7 +107,7 @@ impl DataDirectory {
     pub(crate) fn existing(path: &Path) -> Result<Self, Error> {
         let failed = |what| move |cause| Error::Io { path: path.to_owned(), what, cause };
         match read_format(path)? {
-            None => return Err(Error::Foreign { path: path.to_owned(), why: format!("it has no file {FORMAT}") }),
+            None => return Err(Error::Foreign { path: path.to_owned(), why: format!("it has no {FORMAT} file") }),
             Some(found) if found > CURRENT => return Err(Error::Newer { path: path.to_owned(), found }),
             Some(_) => {}
         }

@@ -15,7 +15,7 @@ pub(crate) fn run(what: &Storage) -> Result<(), Failure> {
     let (Storage::Verify { directory } | Storage::Ls { directory } | Storage::Dump { directory, .. }) = what;
     let data = DataDirectory::existing(directory)?;
     let disk = Directory::existing(data.ledgers())
-        .map_err(|cause| Failure::System { what: "open the directory of the ledgers", cause })?;
+        .map_err(|cause| Failure::System { what: "open the ledger directory", cause })?;
     let mut out = std::io::stdout().lock();
     match what {
         Storage::Verify { .. } => verify(&disk, &mut out),

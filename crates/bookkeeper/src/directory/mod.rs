@@ -63,7 +63,7 @@ pub enum DirectoryError {
     #[error(transparent)]
     Store(#[from] metadata::Error),
     /// The cluster keeps its ledgers in another way.
-    #[error("the ledgers at {path} are laid out as {found:?}, which is not known")]
+    #[error("unsupported ledger layout {found:?} at {path}")]
     Layout {
         /// Where the layout is written down.
         path: String,
@@ -71,7 +71,7 @@ pub enum DirectoryError {
         found: String,
     },
     /// A ledger's metadata cannot be understood.
-    #[error("the metadata of ledger {ledger} at {path}: {why}")]
+    #[error("invalid metadata for ledger {ledger} at {path}: {why}")]
     Metadata {
         /// The ledger.
         ledger: LedgerId,
@@ -81,10 +81,10 @@ pub enum DirectoryError {
         why: MetadataError,
     },
     /// A sequential row has a name without a number.
-    #[error("the metadata store gave the sequential row the name {0}, which holds no number")]
+    #[error("the metadata store returned the sequential path {0}, which has no sequence number")]
     Sequence(String),
     /// Every number is taken.
-    #[error("there is no ledger number left")]
+    #[error("ledger IDs are exhausted")]
     Exhausted,
 }
 

@@ -20,7 +20,7 @@ enum Value<'a> {
 /// A field's number, its value, and all its bytes.
 type Field<'a> = (u64, Value<'a>, &'a [u8]);
 
-const SHORT: MetadataError = MetadataError::Malformed("it ends too early");
+const SHORT: MetadataError = MetadataError::Malformed("unexpected end of input");
 
 impl<'a> Reader<'a> {
     fn varint(&mut self) -> Result<u64, MetadataError> {
@@ -33,7 +33,7 @@ impl<'a> Reader<'a> {
                 return Ok(value);
             }
         }
-        Err(MetadataError::Malformed("a number is too long"))
+        Err(MetadataError::Malformed("varint is too long"))
     }
 
     fn take(&mut self, length: u64) -> Result<&'a [u8], MetadataError> {
@@ -65,7 +65,7 @@ impl<'a> Reader<'a> {
 }
 
 fn text(bytes: &[u8]) -> Result<&str, MetadataError> {
-    std::str::from_utf8(bytes).map_err(|_| MetadataError::Malformed("a text is not UTF-8"))
+    std::str::from_utf8(bytes).map_err(|_| MetadataError::Malformed("a string is not valid UTF-8"))
 }
 
 pub(super) fn decode(bytes: &[u8]) -> Result<LedgerMetadata, MetadataError> {

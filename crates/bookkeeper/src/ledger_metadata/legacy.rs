@@ -8,10 +8,10 @@ use super::{Draft, LedgerMetadata, MetadataError, Segment, bookie};
 /// What stands in place of the last entry while the ledger is being recovered.
 const IN_RECOVERY: i64 = -102;
 
-const BAD_LINE: MetadataError = MetadataError::Malformed("a line is not as it must be");
+const BAD_LINE: MetadataError = MetadataError::Malformed("malformed line");
 
 pub(super) fn decode(bytes: &[u8]) -> Result<LedgerMetadata, MetadataError> {
-    let text = std::str::from_utf8(bytes).map_err(|_| MetadataError::Malformed("a text is not UTF-8"))?;
+    let text = std::str::from_utf8(bytes).map_err(|_| MetadataError::Malformed("a string is not valid UTF-8"))?;
     let mut lines = text.lines();
     let mut number = || lines.next().and_then(|line| line.parse::<i64>().ok()).ok_or(BAD_LINE);
     let mut draft = Draft {

@@ -71,13 +71,13 @@ pub struct Versioned {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MetadataError {
     /// It does not begin as metadata does.
-    #[error("it does not begin with a format version")]
+    #[error("missing format version")]
     NoVersion,
     /// A format that is not known.
-    #[error("its format version {0} is not known")]
+    #[error("unsupported format version {0}")]
     Version(String),
     /// The bytes end too early or contradict themselves.
-    #[error("it cannot be read: {0}")]
+    #[error("failed to parse: {0}")]
     Malformed(&'static str),
     /// A field has a value it must not have.
     #[error("{0}")]
@@ -132,22 +132,22 @@ impl LedgerMetadata {
 
     fn validate(&self) -> Result<(), MetadataError> {
         let Some(first) = self.segments.first() else {
-            return Err(MetadataError::Invalid("it has no segment"));
+            return Err(MetadataError::Invalid("no segments"));
         };
         if first.first != 0 {
-            return Err(MetadataError::Invalid("its first segment does not begin at entry 0"));
+            return Err(MetadataError::Invalid("the first segment does not begin at entry 0"));
         }
         if self.segments.windows(2).any(|pair| pair[0].first >= pair[1].first) {
-            return Err(MetadataError::Invalid("its segments are not in ascending order"));
+            return Err(MetadataError::Invalid("segments are not in ascending order"));
         }
         if self.last_segment().first > entry::MAX || self.last > entry::MAX {
-            return Err(MetadataError::Invalid("it names an entry beyond the greatest number"));
+            return Err(MetadataError::Invalid("entry ID is out of range"));
         }
         if self.segments.iter().any(|segment| segment.ensemble.len() != self.quorum.ensemble()) {
-            return Err(MetadataError::Invalid("a segment does not have as many bookies as the ensemble is large"));
+            return Err(MetadataError::Invalid("a segment's bookie count differs from the ensemble size"));
         }
         if self.state == State::Closed && (self.last < NONE || self.length < 0) {
-            return Err(MetadataError::Invalid("its end is negative"));
+            return Err(MetadataError::Invalid("negative last entry or length"));
         }
         Ok(())
     }
@@ -232,21 +232,21 @@ impl Draft {
     fn finish(self) -> Result<LedgerMetadata, MetadataError> {
         let size = |value: Option<i64>| value.and_then(|value| usize::try_from(value).ok());
         let (Some(ensemble), Some(write)) = (size(self.ensemble), size(self.write)) else {
-            return Err(MetadataError::Invalid("it lacks the size of the ensemble or of the write quorum"));
+            return Err(MetadataError::Invalid("missing ensemble size or write quorum"));
         };
         let ack = if self.ack.is_some() { size(self.ack) } else { Some(write) };
         let quorum = ack
             .and_then(|ack| Quorum::new(ensemble, write, ack))
-            .ok_or(MetadataError::Invalid("ensemble, write quorum and ack quorum do not fit together"))?;
+            .ok_or(MetadataError::Invalid("inconsistent ensemble size, write quorum and ack quorum"))?;
         let state = match self.state {
             Some(1) => State::Open,
             Some(2) => State::InRecovery,
             Some(3) => State::Closed,
-            _ => return Err(MetadataError::Invalid("its state is none of open, in recovery, closed")),
+            _ => return Err(MetadataError::Invalid("unknown ledger state")),
         };
         let digest = self
             .digest
-            .map(|number| DigestType::from_number(number).ok_or(MetadataError::Invalid("its digest is not known")))
+            .map(|number| DigestType::from_number(number).ok_or(MetadataError::Invalid("unknown digest type")))
             .transpose()?;
         Ok(LedgerMetadata {
             quorum,
@@ -265,5 +265,5 @@ impl Draft {
 }
 
 fn bookie(name: &str) -> Result<BookieId, MetadataError> {
-    BookieId::new(name).ok_or(MetadataError::Invalid("an ensemble names something that is no bookie"))
+    BookieId::new(name).ok_or(MetadataError::Invalid("invalid bookie ID in an ensemble"))
 }

@@ -19,8 +19,8 @@ enum Value {
     Block(Vec<(String, Value)>),
 }
 
-const BAD_TEXT: MetadataError = MetadataError::Malformed("a quoted text does not end, or has an unknown escape");
-const BAD_FORM: MetadataError = MetadataError::Malformed("it is not the text form of a message");
+const BAD_TEXT: MetadataError = MetadataError::Malformed("unterminated string or unknown escape");
+const BAD_FORM: MetadataError = MetadataError::Malformed("invalid protobuf text format");
 
 fn tokens(bytes: &[u8]) -> Result<Vec<Token>, MetadataError> {
     let mut tokens = Vec::new();
@@ -112,7 +112,7 @@ fn bytes(value: Value) -> Result<Vec<u8>, MetadataError> {
 }
 
 fn string(value: Value) -> Result<String, MetadataError> {
-    String::from_utf8(bytes(value)?).map_err(|_| MetadataError::Malformed("a text is not UTF-8"))
+    String::from_utf8(bytes(value)?).map_err(|_| MetadataError::Malformed("a string is not valid UTF-8"))
 }
 
 pub(super) fn decode(stored: &[u8]) -> Result<LedgerMetadata, MetadataError> {

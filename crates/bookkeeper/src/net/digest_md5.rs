@@ -10,9 +10,9 @@ const URI: &str = "bookkeeper/bookkeeper";
 /// Why a server is not to be answered, or not to be believed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum ChallengeError {
-    #[error("the bookie's challenge is not one of DIGEST-MD5")]
+    #[error("the bookie sent an invalid DIGEST-MD5 challenge")]
     Malformed,
-    #[error("the bookie does not know the password itself")]
+    #[error("the bookie failed mutual authentication")]
     NotTheServer,
 }
 

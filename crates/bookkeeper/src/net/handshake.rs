@@ -34,17 +34,17 @@ pub(super) enum Stream {
 pub(super) enum Refused {
     #[error(transparent)]
     Io(#[from] std::io::Error),
-    #[error("it does not offer TLS, without which nothing is told to bookies here: {0}")]
+    #[error("TLS is required, but the bookie does not offer TLS: {0}")]
     NoTls(Status),
-    #[error("its certificate is not accepted, or it does not accept this one: {0}")]
+    #[error("TLS handshake failed; check the certificates of broker and bookie: {0}")]
     Tls(std::io::Error),
-    #[error("{0:?} is no name that a certificate can be for")]
+    #[error("{0:?} is not a valid TLS server name")]
     Name(String),
-    #[error("it does not let this client in")]
+    #[error("the bookie rejected the credentials")]
     Unauthorized,
     #[error(transparent)]
     Challenge(#[from] ChallengeError),
-    #[error("its answer cannot be understood")]
+    #[error("malformed handshake response")]
     Confused,
 }
 

@@ -134,7 +134,7 @@ impl Link {
         let failures = self.failures.get().saturating_add(1);
         self.failures.set(failures);
         if failures == 1 {
-            tracing::warn!(bookie = %self.bookie, %why, "no connection to bookie");
+            tracing::warn!(bookie = %self.bookie, %why, "failed to connect to bookie");
         }
         self.refusal.set(failure);
         self.down(failure);
@@ -222,7 +222,7 @@ async fn drive(link: Rc<Link>, address: Address) {
             converse(&link, reading, writing).await;
         }
         Ok(Err(error)) => link.refused(&error, error.failure()),
-        Err(_) => link.refused(&"no connection in time", Failure::Disconnected),
+        Err(_) => link.refused(&"connection timed out", Failure::Disconnected),
     }
 }
 
@@ -243,11 +243,11 @@ async fn watch(link: &Rc<Link>) -> &'static str {
     while Rc::strong_count(link) > 1 {
         tokio::time::sleep(period).await;
         if link.expire() {
-            return "the bookie is silent";
+            return "the bookie stopped responding";
         }
     }
     // Nobody but the connection itself holds the link.
-    "not needed any more"
+    "connection is no longer used"
 }
 
 async fn read(link: &Link, mut stream: impl AsyncRead + Unpin) -> String {
@@ -256,7 +256,7 @@ async fn read(link: &Link, mut stream: impl AsyncRead + Unpin) -> String {
     loop {
         received.reserve(READ_ROOM);
         match stream.read_buf(&mut received).await {
-            Ok(0) => return "the bookie hung up".to_owned(),
+            Ok(0) => return "the bookie closed the connection".to_owned(),
             Ok(_) => {}
             Err(error) => return error.to_string(),
         }

@@ -47,7 +47,7 @@ pub enum TlsError {
         cause: pem::Error,
     },
     /// The file holds no certificate.
-    #[error("there is no certificate among the trusted ones")]
+    #[error("the trust store contains no certificate")]
     NobodyTrusted,
     /// Certificate or key are of no use.
     #[error(transparent)]
@@ -75,7 +75,7 @@ impl Tls {
             Some((chain, key)) => {
                 let key = PrivateKeyDer::from_pem_slice(key);
                 let key = key.map_err(|cause| TlsError::Pem { what: "private key", cause })?;
-                builder.with_client_auth_cert(certificates(chain, "own certificate")?, key)?
+                builder.with_client_auth_cert(certificates(chain, "client certificate")?, key)?
             }
             None => builder.with_no_client_auth(),
         };

@@ -134,9 +134,9 @@ impl std::fmt::Display for Failure {
             Self::ReadOnly => f.write_str("read-only"),
             Self::Busy => f.write_str("too many requests"),
             Self::Error(status) => status.fmt(f),
-            Self::TimedOut => f.write_str("no answer in time"),
-            Self::Disconnected => f.write_str("not reachable"),
-            Self::Untrusted => f.write_str("no TLS that can be trusted"),
+            Self::TimedOut => f.write_str("request timed out"),
+            Self::Disconnected => f.write_str("connection failed or closed"),
+            Self::Untrusted => f.write_str("TLS verification failed"),
         }
     }
 }

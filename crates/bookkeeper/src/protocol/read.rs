@@ -53,7 +53,7 @@ pub enum Event {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// Every replica says that it does not have it.
-    #[error("entry {entry}: no bookie has it; the last asked was {bookie}")]
+    #[error("entry {entry} was not found on any bookie; last tried {bookie}")]
     Missing {
         /// The entry.
         entry: i64,
@@ -61,7 +61,7 @@ pub enum Error {
         bookie: BookieId,
     },
     /// What was answered is not the entry.
-    #[error("entry {entry}: what {bookie} has is damaged: {mismatch}")]
+    #[error("entry {entry} is corrupt on {bookie}: {mismatch}")]
     Damaged {
         /// The entry.
         entry: i64,
@@ -71,7 +71,7 @@ pub enum Error {
         mismatch: Mismatch,
     },
     /// Somebody could not be asked. A retry makes sense.
-    #[error("entry {entry}: {bookie} said: {failure}")]
+    #[error("failed to read entry {entry} from {bookie}: {failure}")]
     Failed {
         /// The entry.
         entry: i64,

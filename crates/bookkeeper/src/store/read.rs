@@ -56,7 +56,7 @@ pub(super) async fn look_up(shard: &Shard, ledger: LedgerId) -> Result<Arc<Ledge
     shard.forget(ledger);
     match shard.directory.get(ledger).await {
         Ok(Some(found)) if found.metadata.password != shard.config.password => {
-            let cause = "its password is not the one that is set (managedLedgerPassword)";
+            let cause = "the ledger password does not match managedLedgerPassword";
             Err(ReadError::Io { ledger, cause: Arc::from(cause) })
         }
         Ok(Some(found)) => {
@@ -127,7 +127,7 @@ async fn read_by(
     let mismatches = runner.machine.borrow().mismatches();
     if mismatches > 0 {
         shard.metrics.digest_mismatches.fetch_add(u64::from(mismatches), Ordering::Relaxed);
-        tracing::warn!(%ledger, first, mismatches, "bookies answered with damaged entries");
+        tracing::warn!(%ledger, first, mismatches, "bookies returned corrupt entries");
     }
     if runner.machine.borrow().gave_batches_up() && matches!(ended, read::Event::Done(_)) {
         shard.no_batches.set(true);

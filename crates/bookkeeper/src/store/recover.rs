@@ -56,6 +56,6 @@ fn told(ledger: LedgerId, error: &recovery::Error) -> Error {
     match error {
         recovery::Error::NoLedger => Error::NoLedger(ledger),
         recovery::Error::Owned(by) => Error::Fenced { ledger, by: Epoch(*by) },
-        other => Error::Unavailable(Arc::from(format!("ledger {ledger} cannot be recovered: {other}"))),
+        other => Error::Unavailable(Arc::from(format!("failed to recover ledger {ledger}: {other}"))),
     }
 }

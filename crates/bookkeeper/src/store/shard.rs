@@ -96,7 +96,7 @@ impl Shard {
         if self.pool.borrow().is_empty()
             && let Err(error) = self.refresh_bookies().await
         {
-            tracing::warn!(%error, "the list of bookies cannot be read");
+            tracing::warn!(%error, "failed to list bookies; will retry");
         }
     }
 
@@ -177,7 +177,7 @@ async fn follow_bookies(shard: Weak<Shard>) {
         let mut watch = match (watch, refreshed) {
             (Ok(watch), Ok(())) => watch,
             (Err(error), _) | (_, Err(error)) => {
-                tracing::warn!(%error, "the list of bookies cannot be read");
+                tracing::warn!(%error, "failed to list bookies; will retry");
                 tokio::time::sleep(RETRY).await;
                 continue;
             }
@@ -185,7 +185,7 @@ async fn follow_bookies(shard: Weak<Shard>) {
         while watch.next().await.is_some() {
             let Some(alive) = shard.upgrade() else { return };
             if let Err(error) = alive.refresh_bookies().await {
-                tracing::warn!(%error, "the list of bookies cannot be read");
+                tracing::warn!(%error, "failed to list bookies; will retry");
                 break;
             }
         }

@@ -145,8 +145,7 @@ pub(super) async fn create(
     let quorum = match options.copies {
         Some(Copies { ensemble, write, ack }) => {
             Quorum::new(ensemble.into(), write.into(), ack.into()).ok_or_else(|| {
-                let why =
-                    format!("{ensemble} bookies, {write} copies and {ack} acknowledgements do not fit each other");
+                let why = format!("invalid quorum: ensemble size {ensemble}, write quorum {write}, ack quorum {ack}");
                 Error::Unavailable(Arc::from(why))
             })?
         }
@@ -159,7 +158,7 @@ pub(super) async fn create(
         ensemble = shard.pool_now().choose(size);
     }
     let ensemble = ensemble.ok_or_else(|| {
-        Error::Unavailable(Arc::from(format!("not enough bookies: a ledger needs {size} that take writes")))
+        Error::Unavailable(Arc::from(format!("not enough bookies: a ledger needs {size} writable bookies")))
     })?;
     let mut metadata = LedgerMetadata::open(quorum, ensemble, config.digest, config.password.clone());
     metadata.token = Some((unique() >> 1) as i64 | 1);

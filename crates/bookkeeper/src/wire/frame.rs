@@ -6,7 +6,7 @@ use bytes::{Buf, Bytes, BytesMut};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// The announced frame is longer than allowed.
-    #[error("a frame of {length} bytes was announced, at most {limit} are allowed")]
+    #[error("frame of {length} bytes exceeds the limit of {limit}")]
     TooLong {
         /// The announced length, the length field not counted.
         length: usize,

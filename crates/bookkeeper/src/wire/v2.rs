@@ -116,19 +116,19 @@ pub enum Response {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
     /// The frame ends too early.
-    #[error("the frame ends too early")]
+    #[error("truncated frame")]
     Short,
     /// There are bytes after its end.
-    #[error("{0} bytes follow the end of the message")]
+    #[error("{0} trailing bytes after the message")]
     Trailing(usize),
     /// The version is not 2.
-    #[error("version {0} is not spoken")]
+    #[error("unsupported protocol version {0}")]
     Version(u8),
     /// The operation is not known.
-    #[error("operation {0} is not known")]
+    #[error("unknown operation {0}")]
     Operation(u8),
     /// Flag and key contradict each other.
-    #[error("a key was given without a fence, or the reverse")]
+    #[error("the master key and the fence flag must be sent together")]
     Key,
 }
 

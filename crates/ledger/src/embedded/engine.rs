@@ -111,7 +111,7 @@ impl Engine {
     /// Notes a damaged record where an operator and the metrics see it.
     pub(crate) fn report_damage(&self, segment: u64, offset: u64, length: u64, what: &str) {
         self.metrics.corrupt_records.add(1);
-        tracing::error!(file = super::layout::segment_name(segment), offset, length, "damaged: {what}");
+        tracing::error!(file = super::layout::segment_name(segment), offset, length, "corrupt ledger data: {what}");
     }
 }
 

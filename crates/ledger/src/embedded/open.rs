@@ -27,13 +27,13 @@ pub enum OpenError {
         supported: u32,
     },
     /// The directory is something else.
-    #[error("the ledger directory holds a file {FORMAT} that is not a ledger store's: use another directory")]
+    #[error("the ledger directory has an unrecognized {FORMAT} file: use another directory")]
     Foreign,
     /// A setting makes no sense.
     #[error("{0}")]
     Config(&'static str),
     /// The disk failed.
-    #[error("opening the ledger directory failed: {0}")]
+    #[error("failed to open the ledger directory: {0}")]
     Io(#[from] io::Error),
 }
 
@@ -98,7 +98,7 @@ pub(crate) fn read(disk: &dyn Disk, pages: &Arc<PageCache>, now: Duration) -> Re
                         return Err(OpenError::NewerFormat { found, supported: layout::VERSION });
                     }
                     Err(IndexError::Io(error)) => return Err(error.into()),
-                    Err(IndexError::Damaged) => tracing::warn!(name, "damaged, the segment is indexed anew"),
+                    Err(IndexError::Damaged) => tracing::warn!(name, "corrupt segment index; rebuilding it"),
                 }
             }
             None => {}
@@ -152,7 +152,7 @@ pub(crate) fn sweep(disk: &dyn Disk, contents: &Contents) -> io::Result<()> {
             None => name.ends_with(disk::TEMPORARY),
         };
         if superfluous && let Err(error) = disk.remove(&name) {
-            tracing::warn!(name, %error, "a file without use could not be removed");
+            tracing::warn!(name, %error, "failed to remove an unused file");
         }
     }
     Ok(())

@@ -177,7 +177,7 @@ impl Engine {
             });
             if !sound {
                 let offset = u64::from(place.offset);
-                self.report_damage(segment.number, offset, u64::from(place.size), "checksum does not match");
+                self.report_damage(segment.number, offset, u64::from(place.size), "checksum mismatch");
                 let place = Arc::from(format!("{} at {offset}", segment_name(segment.number)));
                 return Err(ReadError::Corrupt { ledger, entry: id, place });
             }
@@ -213,6 +213,6 @@ pub(super) fn end(place: Place) -> u64 {
 fn lost(ledger: LedgerId, entry: u64, located: &Located) -> ReadError {
     let before = located.extents.iter().rev().find(|extent| extent.first <= entry).or_else(|| located.extents.first());
     let place =
-        before.map_or_else(|| Arc::from("a lost segment"), |extent| Arc::from(segment_name(extent.segment.number)));
+        before.map_or_else(|| Arc::from("a missing segment"), |extent| Arc::from(segment_name(extent.segment.number)));
     ReadError::Corrupt { ledger, entry, place }
 }

@@ -50,12 +50,11 @@ pub(super) fn rebuild(engine: &Engine, segment: &Segment, why: &io::Error) -> io
     if matches!(&*current, Index::Memory(_)) {
         return Ok(());
     }
-    tracing::warn!(file = segment_name(segment.number), %why, "the index is damaged, indexing the segment anew");
-    let (scanned, rebuilt) = index(&*segment.file, segment.number, segment.end())?.ok_or_else(|| {
-        io::Error::new(io::ErrorKind::InvalidData, "neither index nor header of the segment are sound")
-    })?;
+    tracing::warn!(file = segment_name(segment.number), %why, "corrupt segment index; rebuilding it");
+    let (scanned, rebuilt) = index(&*segment.file, segment.number, segment.end())?
+        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the segment's index and header are both corrupt"))?;
     for damage in &scanned.damage {
-        engine.report_damage(segment.number, damage.offset, damage.length, "found while indexing");
+        engine.report_damage(segment.number, damage.offset, damage.length, "detected while indexing");
     }
     *current = Index::Memory(rebuilt);
     engine.upkeep.raise();

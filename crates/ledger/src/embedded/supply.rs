@@ -83,7 +83,7 @@ impl Supply {
         if let Err(error) = self.disk.remove(name)
             && error.kind() != io::ErrorKind::NotFound
         {
-            tracing::debug!(name, %error, "could not remove a spare segment");
+            tracing::debug!(name, %error, "failed to remove a spare segment");
         }
     }
 

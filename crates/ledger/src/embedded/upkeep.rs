@@ -38,13 +38,13 @@ impl Upkeep {
         while self.engine.upkeep.wait(self.engine.config.upkeep_interval) {
             let error = self.round().err().map(|error| error.to_string());
             if let Some(error) = error.as_ref().filter(|_| error != failed) {
-                tracing::warn!(error, "upkeep of the ledger store failed, it is tried again");
+                tracing::warn!(error, "ledger store maintenance failed; will retry");
             }
             failed = error;
         }
         // What is indexed now need not be scanned at the next start.
         if let Err(error) = self.write_indexes() {
-            tracing::debug!(%error, "an index could not be written at the end");
+            tracing::debug!(%error, "failed to write a segment index at shutdown; the next start rebuilds it");
         }
     }
 

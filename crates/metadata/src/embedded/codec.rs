@@ -19,7 +19,7 @@ pub(super) fn encode(row: &Row) -> Vec<u8> {
 pub(super) fn decode(row_key: &str, bytes: &[u8]) -> Result<Row> {
     let (header, value) = bytes
         .split_at_checked(HEADER)
-        .ok_or_else(|| Error::Corrupt { path: key::decode(row_key), why: "its header is incomplete" })?;
+        .ok_or_else(|| Error::Corrupt { path: key::decode(row_key), why: "truncated header" })?;
     let mut numbers = header.as_chunks::<8>().0.iter().map(|chunk| u64::from_le_bytes(*chunk));
     let mut number = || numbers.next().unwrap_or_default();
     Ok(Row {
@@ -40,9 +40,6 @@ mod tests {
         let row = Row { value: Bytes::from_static(b"value"), version: 1, created: 2, modified: 3, session: 4 };
         let bytes = encode(&row);
         assert_eq!(decode("\0a", &bytes), Ok(row));
-        assert_eq!(
-            decode("\0a", &bytes[..31]),
-            Err(Error::Corrupt { path: "/a".to_owned(), why: "its header is incomplete" })
-        );
+        assert_eq!(decode("\0a", &bytes[..31]), Err(Error::Corrupt { path: "/a".to_owned(), why: "truncated header" }));
     }
 }

@@ -52,7 +52,7 @@ impl Blocks for File {
         let ahead = len.clamp(LEAST_AHEAD, MOST_AHEAD);
         let reserve = |bytes| fallocate(self, FallocateFlags::KEEP_SIZE, 0, bytes);
         if let Err(error) = reserve(len + ahead).or_else(|_| reserve(len)) {
-            tracing::debug!(%error, "no space could be reserved for metadata");
+            tracing::debug!(%error, "failed to reserve disk space for metadata");
         }
     }
 
@@ -62,7 +62,7 @@ impl Blocks for File {
 
     fn release(&self) {
         if let Err(error) = self.unlock() {
-            tracing::warn!(%error, "the metadata file stays locked until the process ends");
+            tracing::warn!(%error, "failed to unlock the metadata file; it stays locked until the process exits");
         }
     }
 }

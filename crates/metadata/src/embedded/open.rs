@@ -20,7 +20,7 @@ const FRESH: u64 = 18 * PAGE as u64;
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// The file cannot be opened or created.
-    #[error("cannot open the metadata file {}: {source}", path.display())]
+    #[error("failed to open the metadata file {}: {source}", path.display())]
     File {
         /// The file.
         path: PathBuf,
@@ -35,7 +35,7 @@ pub enum OpenError {
     },
     /// The file was written by a program that keeps its rows differently.
     #[error(
-        "the metadata file has format {found}, this program knows format {supported}; use the program that wrote it"
+        "the metadata file has format {found}, this release supports format {supported}; use the release that wrote it"
     )]
     UnsupportedFormat {
         /// The file's format version.
@@ -44,7 +44,7 @@ pub enum OpenError {
         supported: u64,
     },
     /// The file's contents are damaged, or the disk fails.
-    #[error("the metadata file cannot be read: {0}")]
+    #[error("failed to read the metadata file: {0}")]
     Database(Box<redb::Error>),
     /// A row needed at start cannot be understood.
     #[error(transparent)]

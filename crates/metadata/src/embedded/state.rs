@@ -196,7 +196,7 @@ impl State {
         match (&self.refused, &self.durable) {
             (None, Durable::Open(snapshot)) => Ok(Arc::clone(snapshot)),
             (Some(why), _) | (None, Durable::Failed(why)) => Err(Error::unavailable(why)),
-            (None, Durable::Reopening) => Err(Error::unavailable("the database is being opened again")),
+            (None, Durable::Reopening) => Err(Error::unavailable("the database is being reopened")),
         }
     }
 

@@ -81,7 +81,7 @@ impl Writer {
     /// Opens the database again after an I/O error, which is the only way to learn what of the batch is on disk, and
     /// lets readers go on. Returns nothing if the store is to be closed.
     fn recover(&self, failed: Disk, why: &str, batch: &Batch, mut waiters: Vec<Waiter>) -> Option<Disk> {
-        tracing::error!(why, "the metadata store could not write; writes are refused until it can");
+        tracing::error!(why, "failed to write metadata; rejecting writes until the disk recovers");
         let (refused, undecided) = {
             let mut state = self.shared.state.lock();
             state.refused = Some(why.to_owned());

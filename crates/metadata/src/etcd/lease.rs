@@ -62,7 +62,7 @@ impl Link {
         let mut leases = self.lease.subscribe();
         let found = timeout(self.servers.patience, leases.wait_for(Option::is_some)).await;
         let lease = found.ok().and_then(Result::ok).and_then(|lease| *lease);
-        lease.ok_or_else(|| Error::unavailable("there is no session with etcd"))
+        lease.ok_or_else(|| Error::unavailable("failed to establish an etcd session"))
     }
 
     /// Ends when the link does.
@@ -93,7 +93,7 @@ impl Drop for Link {
             runtime.spawn(async move {
                 let revoke = servers.write::<_, LeaseRevokeResponse>(REVOKE, LeaseRevokeRequest { id });
                 if let Err(error) = revoke.await {
-                    tracing::debug!(?error, "a session of etcd ends by its time");
+                    tracing::debug!(?error, "failed to revoke the etcd lease; it will expire");
                 }
             });
         }
@@ -129,7 +129,7 @@ async fn supervise(link: Weak<Link>, servers: Arc<Servers>, mut lease: Lease, do
             match grant(&servers).await {
                 Ok(lease) => break lease,
                 Err(error) => {
-                    tracing::warn!(?error, "there is no session with etcd");
+                    tracing::warn!(?error, "failed to establish an etcd session");
                     sleep(PAUSE).await;
                 }
             }
@@ -172,7 +172,7 @@ async fn keep(link: &Weak<Link>, servers: &Servers, lease: &Lease, doubt: &Notif
             }
             Err(Failure::Refused(status)) if status.code() == tonic::Code::NotFound => return,
             Err(error) => {
-                tracing::debug!(?error, "a session of etcd could not be kept alive");
+                tracing::debug!(?error, "failed to renew the etcd lease");
                 if error.is_of_connection() {
                     servers.give_up(&connection);
                 }

@@ -92,8 +92,8 @@ impl Servers {
                 Endpoint::from_shared(url).map(|endpoint| endpoint.connect_timeout(options.session_timeout / 4))
             })
             .collect::<Result<_, _>>()
-            .map_err(|error| Error::unavailable(format!("{addresses} is no address of etcd: {error}")))?;
-        let Some(first) = endpoints.first() else { return Err(Error::unavailable("there is no address of etcd")) };
+            .map_err(|error| Error::unavailable(format!("invalid etcd address {addresses}: {error}")))?;
+        let Some(first) = endpoints.first() else { return Err(Error::unavailable("no etcd address is configured")) };
         let current = watch::Sender::new(Connection { channel: first.connect_lazy(), number: 0 });
         Ok(Self { endpoints, current, patience: options.session_timeout })
     }
@@ -155,7 +155,7 @@ impl Servers {
             let failure = match timeout(self.answer_time(), call).await {
                 Ok(Ok(answer)) => return Ok(answer),
                 Ok(Err(status)) => judge(status),
-                Err(_) => Failure::Unclear("etcd does not answer".to_owned()),
+                Err(_) => Failure::Unclear("etcd request timed out".to_owned()),
             };
             if failure.is_of_connection() {
                 self.give_up(&connection);
@@ -200,11 +200,11 @@ impl Servers {
             let codec = ProstCodec::<A, B>::default();
             let requests = with_leader(stream::iter([request]));
             let answers = grpc.streaming(requests, PathAndQuery::from_static(method), codec).await?;
-            answers.into_inner().message().await?.ok_or_else(|| Status::unknown("etcd ended a stream"))
+            answers.into_inner().message().await?.ok_or_else(|| Status::unknown("etcd closed the stream"))
         };
         match timeout_at(until, answer).await {
             Ok(answer) => answer.map_err(judge),
-            Err(_) => Err(Failure::Unclear("etcd does not answer".to_owned())),
+            Err(_) => Err(Failure::Unclear("etcd request timed out".to_owned())),
         }
     }
 

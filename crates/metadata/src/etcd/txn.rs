@@ -41,7 +41,7 @@ impl Link {
                 outcome => return outcome,
             }
         }
-        Err(Error::unavailable(format!("too many others write to {path}")))
+        Err(Error::unavailable(format!("too many concurrent writes to {path}")))
     }
 
     async fn put_once(&self, path: &str, value: Bytes, expect: Expect, lease: i64) -> Result<Written> {
@@ -86,7 +86,7 @@ impl Link {
                 Stat { version: before.version + 1, modified: revision, ..before }
             }
             None if lease != 0 && lease.cast_unsigned() != reader => {
-                let why = "the session that made the row is over".to_owned();
+                let why = "the session that created the record has expired".to_owned();
                 return Err(Error::UnknownOutcome { path: path.to_owned(), why });
             }
             None => Stat {
@@ -152,7 +152,7 @@ impl Link {
             Ok(done) => Ok(done),
             Err(Failure::Refused(status)) if status.message().contains("lease not found") => {
                 self.doubt_session();
-                Err(Error::unavailable("the session with etcd is over"))
+                Err(Error::unavailable("the etcd session has expired"))
             }
             Err(failure) => Err(failure.into_write_error(path)),
         }

@@ -65,7 +65,7 @@ impl Telling {
                     continue;
                 }
                 Ok(End::Broken) => {}
-                Err(error) => tracing::debug!(%error, path = self.prefix, "a watch is interrupted"),
+                Err(error) => tracing::debug!(%error, path = self.prefix, "metadata watch interrupted; will retry"),
             }
             sleep(PAUSE).await;
         }
@@ -89,7 +89,7 @@ impl Telling {
                     return Ok(End::Compacted);
                 }
                 if answer.canceled {
-                    tracing::debug!(reason = answer.cancel_reason, path = self.prefix, "a watch was ended");
+                    tracing::debug!(reason = answer.cancel_reason, path = self.prefix, "etcd cancelled a watch");
                     return Ok(End::Broken);
                 }
                 self.tell(&answer);
@@ -142,7 +142,7 @@ impl Telling {
                     self.push(&self.prefix, NotificationKind::Invalidated, unsigned(revision));
                     return true;
                 }
-                Err(error) => tracing::warn!(%error, path = self.prefix, "a watch is interrupted"),
+                Err(error) => tracing::warn!(%error, path = self.prefix, "metadata watch interrupted; will retry"),
             }
         }
     }

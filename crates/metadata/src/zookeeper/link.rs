@@ -61,7 +61,7 @@ impl Link {
         match found {
             Ok(Ok(client)) => client.clone().ok_or(Error::Closed),
             Ok(Err(_)) => Err(Error::Closed),
-            Err(_) => Err(Error::unavailable("there is no session with ZooKeeper")),
+            Err(_) => Err(Error::unavailable("failed to establish a ZooKeeper session")),
         }
     }
 
@@ -116,7 +116,7 @@ async fn supervise(link: Weak<Link>, mut states: StateWatcher, mut granted: Dura
             match servers.connect().await {
                 Ok(client) => break client,
                 Err(error) => {
-                    tracing::warn!(%error, "there is no session with ZooKeeper");
+                    tracing::warn!(%error, "failed to establish a ZooKeeper session");
                     sleep(PAUSE).await;
                 }
             }

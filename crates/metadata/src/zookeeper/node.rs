@@ -95,7 +95,7 @@ pub(super) fn read_error(path: &str, error: &ZkError) -> Error {
 pub(super) fn write_error(path: &str, error: &ZkError) -> Error {
     match error {
         ZkError::NoChildrenForEphemerals => {
-            Error::InvalidPath { path: path.to_owned(), why: "a row cannot lie below an ephemeral one" }
+            Error::InvalidPath { path: path.to_owned(), why: "an ephemeral record cannot have children" }
         }
         error if is_unclear(error) => Error::UnknownOutcome { path: path.to_owned(), why: error.to_string() },
         error => read_error(path, error),

@@ -189,7 +189,7 @@ impl Link {
     pub(super) fn check(&self, path: &str) -> Result<()> {
         let first = path[1.min(path.len())..].split('/').next();
         if self.servers.is_whole() && first == Some(OWN) {
-            return Err(Error::InvalidPath { path: path.to_owned(), why: "ZooKeeper keeps /zookeeper for itself" });
+            return Err(Error::InvalidPath { path: path.to_owned(), why: "/zookeeper is reserved by ZooKeeper" });
         }
         Ok(())
     }

@@ -16,7 +16,7 @@ pub struct ZookeeperSecurity {
 #[derive(Debug, thiserror::Error)]
 pub enum SecurityError {
     /// A file cannot be read.
-    #[error("cannot read {file}: {cause}")]
+    #[error("failed to read {file}: {cause}")]
     File {
         /// The file.
         file: PathBuf,
@@ -30,7 +30,7 @@ pub enum SecurityError {
         file: PathBuf,
     },
     /// Certificates or keys are not PEM, or do not fit.
-    #[error("the certificates named in {file} cannot be used, they must be PEM: {why}")]
+    #[error("failed to load the PEM certificates named in {file}: {why}")]
     Certificates {
         /// The configuration file.
         file: PathBuf,

@@ -82,7 +82,7 @@ impl Telling {
             match begin(&link, &self.prefix).await {
                 Ok((client, watcher)) => return Some((client, watcher, link)),
                 Err(Error::Closed) => return None,
-                Err(error) => tracing::warn!(%error, path = self.prefix, "a watch is interrupted"),
+                Err(error) => tracing::warn!(%error, path = self.prefix, "metadata watch interrupted; will retry"),
             }
         }
     }

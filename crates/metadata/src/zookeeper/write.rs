@@ -279,10 +279,10 @@ impl Link {
 
 /// What a write comes to that others got before each time.
 fn contended(path: &str) -> Error {
-    Error::unavailable(format!("too many others write to {path}"))
+    Error::unavailable(format!("too many concurrent writes to {path}"))
 }
 
 /// What a write of an ephemeral row came to whose session ended meanwhile.
 fn ended(path: &str) -> Error {
-    Error::UnknownOutcome { path: path.to_owned(), why: "the session that made the row is over".to_owned() }
+    Error::UnknownOutcome { path: path.to_owned(), why: "the session that created the record has expired".to_owned() }
 }

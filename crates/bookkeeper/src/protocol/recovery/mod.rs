@@ -65,19 +65,19 @@ pub enum Event {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// There is no such ledger.
-    #[error("there is no such ledger")]
+    #[error("the ledger does not exist")]
     NoLedger,
     /// A later term owns the ledger.
-    #[error("it is owned by term {0}")]
+    #[error("the ledger is owned by epoch {0}")]
     Owned(u64),
     /// The password is not that of the ledger.
-    #[error("the password is not that of the ledger")]
+    #[error("wrong ledger password")]
     Password,
     /// A bookie did not accept the password.
-    #[error("bookie {0} does not accept the ledger's password, or does not let this client in")]
+    #[error("bookie {0} rejected the ledger password or the client's credentials")]
     Unauthorized(BookieId),
     /// Too many bookies were silent for the ledger to be fenced.
-    #[error("too few bookies could be fenced; {bookie}, for one, said: {failure}")]
+    #[error("failed to fence enough bookies; {bookie}: {failure}")]
     NotFenced {
         /// One that failed.
         bookie: BookieId,
@@ -85,7 +85,7 @@ pub enum Error {
         failure: Failure,
     },
     /// It could not be found out whether an entry is there.
-    #[error("it cannot be told whether there is an entry {entry}; {bookie}, for one, said: {failure}")]
+    #[error("failed to determine whether entry {entry} exists; {bookie}: {failure}")]
     Undecided {
         /// The entry.
         entry: i64,
@@ -95,7 +95,7 @@ pub enum Error {
         failure: Failure,
     },
     /// An entry could not be written to enough bookies.
-    #[error("entry {entry} cannot be written to enough bookies; {bookie}, for one, said: {failure}")]
+    #[error("failed to write entry {entry} to enough bookies; {bookie}: {failure}")]
     NotWritten {
         /// The entry.
         entry: i64,
@@ -105,7 +105,7 @@ pub enum Error {
         failure: Failure,
     },
     /// The last entry could not be read.
-    #[error("entry {entry}, which is acknowledged, cannot be read; {bookie}, for one, said: {failure}")]
+    #[error("failed to read acknowledged entry {entry}; {bookie}: {failure}")]
     Unreadable {
         /// The entry.
         entry: i64,
@@ -115,16 +115,16 @@ pub enum Error {
         failure: Failure,
     },
     /// The metadata store could not be asked.
-    #[error("the metadata store says: {0}")]
+    #[error("metadata store error: {0}")]
     Unavailable(Arc<str>),
     /// The metadata cannot be understood.
     #[error("{0}")]
     Corrupt(Arc<str>),
     /// Others change the metadata all the time.
-    #[error("the metadata was changed by others {MAX_RESTARTS} times")]
+    #[error("the ledger metadata was modified concurrently {MAX_RESTARTS} times")]
     Contended,
     /// Somebody else recovers or has recovered the ledger.
-    #[error("somebody else recovers it")]
+    #[error("another client is recovering the ledger")]
     Refused,
 }
 

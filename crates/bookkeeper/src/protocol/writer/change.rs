@@ -84,7 +84,7 @@ impl Writer {
                 let ensemble = change.ensemble.clone();
                 match self.changed(&self.stored.metadata, &ensemble) {
                     Some(metadata) => self.changed_to(Versioned { metadata, version }, places, out),
-                    None => self.fail(Error::Metadata("its last segment begins too late".into()), out),
+                    None => self.fail(Error::Metadata("the last segment begins after the next entry".into()), out),
                 }
             }
             Told::Conflict | Told::Unknown => change.reads = true,
@@ -100,7 +100,7 @@ impl Writer {
                     // Somebody repaired an earlier segment, or the write never arrived: write on top of that.
                     self.stored = (*found).clone();
                 } else {
-                    self.fail(Error::Metadata("its last segment was changed by another".into()), out);
+                    self.fail(Error::Metadata("another client changed the last segment".into()), out);
                 }
             }
             Told::Absent => self.fail(Error::Deleted, out),

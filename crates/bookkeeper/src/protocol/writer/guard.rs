@@ -77,7 +77,7 @@ impl Writer {
             Told::Found(found) if found.metadata.state != State::Open => self.fail(Error::Fenced, out),
             Told::Found(found) => {
                 if found.metadata.last_segment() != self.stored.metadata.last_segment() {
-                    return self.fail(Error::Metadata("its last segment was changed by another".into()), out);
+                    return self.fail(Error::Metadata("another client changed the last segment".into()), out);
                 }
                 self.stored = (*found).clone();
                 if let Some((cleared, lifts)) = asked {

@@ -71,16 +71,16 @@ pub enum Event {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// Somebody else recovers the ledger, or has.
-    #[error("the ledger was taken over")]
+    #[error("the ledger was fenced")]
     Fenced,
     /// The ledger was deleted.
     #[error("the ledger was deleted")]
     Deleted,
     /// A bookie did not accept the password.
-    #[error("bookie {0} does not accept the ledger's password, or does not let this client in")]
+    #[error("bookie {0} rejected the ledger password or the client's credentials")]
     Unauthorized(BookieId),
     /// There is nobody to take the place of a failed bookie.
-    #[error("not enough bookies: nobody can take the place of {bookie}: {why}")]
+    #[error("not enough bookies: no replacement for {bookie}: {why}")]
     NotEnoughBookies {
         /// The failed bookie.
         bookie: BookieId,
@@ -88,16 +88,16 @@ pub enum Error {
         why: Failure,
     },
     /// Bookies failed again and again.
-    #[error("the ensemble was changed {0} times, which is the limit")]
+    #[error("reached the limit of {0} ensemble changes")]
     TooManyChanges(u32),
     /// The ledger is closed.
     #[error("the ledger is closed")]
     Closed,
     /// The metadata store could not be asked, so that the ledger may still be open.
-    #[error("the ledger may still be open, the metadata store says: {0}")]
+    #[error("failed to close the ledger, which may still be open: {0}")]
     Unavailable(Arc<str>),
     /// Somebody else changed what only the writer may change.
-    #[error("the ledger's metadata is not what its writer left: {0}")]
+    #[error("the ledger metadata changed unexpectedly: {0}")]
     Metadata(Arc<str>),
     /// The entry does not fit a frame. Nothing was sent and the writer goes on.
     #[error("an entry of {size} bytes is too long, at most {max} are allowed")]
@@ -108,7 +108,7 @@ pub enum Error {
         max: usize,
     },
     /// Too much waits for acknowledgement. Nothing was sent and the writer goes on.
-    #[error("too much waits for acknowledgement: {entries} entries, {bytes} bytes")]
+    #[error("too many pending writes: {entries} entries, {bytes} bytes")]
     Full {
         /// Entries waiting.
         entries: usize,

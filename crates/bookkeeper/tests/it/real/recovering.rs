@@ -118,7 +118,7 @@ fn c31_recovery_waits_for_a_quorum() {
         cluster.kill(members[0]);
         cluster.kill(members[1]);
         let error = shard.recover(ledger, Epoch(2)).await.unwrap_err();
-        assert!(error.is_retryable() && error.to_string().contains("fenced"), "{error}");
+        assert!(error.is_retryable() && error.to_string().contains("failed to fence"), "{error}");
         let state = store.directory().get(ledger).await.unwrap().unwrap().metadata.state;
         assert_eq!(state, State::InRecovery);
         cluster.restart(members[0]);

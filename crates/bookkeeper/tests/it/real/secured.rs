@@ -69,7 +69,7 @@ fn c5_tls_and_authentication() {
             append(&mut *writer, 0..100);
             let error = sink.error().await;
             assert!(matches!(error, AppendError::Indeterminate { .. }));
-            assert!(error.to_string().contains("does not let this client in"), "{error}");
+            assert!(error.to_string().contains("credentials"), "{error}");
             let bookies = store.metrics().bookies();
             let attempts = bookies[0].1.failed_connections.load(std::sync::atomic::Ordering::Relaxed);
             assert!(attempts <= 2, "tried {attempts} times");

@@ -130,7 +130,7 @@ fn a_lost_metadata_session_is_told_to_who_needs_it() {
         let read = shard.read(ledger, 0, 2, 1).await.unwrap_err().to_string();
         let recovered = shard.recover(ledger, Epoch(2)).await.unwrap_err().to_string();
         for error in [read, recovered] {
-            assert!(error.contains(&format!("ledger {ledger} ")) && error.contains("the session is lost"), "{error}");
+            assert!(error.contains(&format!("ledger {ledger}:")) && error.contains("the session is lost"), "{error}");
         }
         let created = shard.create(Epoch(1), options, Rc::new(Recorder::default())).await.err().unwrap();
         assert!(created.is_retryable() && created.to_string().contains("the session is lost"), "{created}");

@@ -247,7 +247,7 @@ fn a_ledger_is_replicated_as_it_is_asked_for() {
         let found = cluster.store.directory().get(ledger).await.unwrap().unwrap().metadata;
         assert_eq!((found.quorum, found.last_segment().ensemble.len()), (Quorum::new(3, 2, 1).unwrap(), 3));
         let refused = create(2, 3, 1).await.err().unwrap().to_string();
-        assert!(refused.contains("2 bookies, 3 copies"), "{refused}");
+        assert!(refused.contains("ensemble size 2, write quorum 3"), "{refused}");
         let refused = create(4, 1, 1).await.err().unwrap().to_string();
         assert!(refused.contains("needs 4"), "{refused}");
     });

@@ -35,7 +35,7 @@ pub(crate) struct IndexFile {
 /// Why an index file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OpenError {
-    #[error("the head of the index is damaged")]
+    #[error("the index header is corrupt")]
     Damaged,
     #[error("the index has version {0}, this release reads version {VERSION}")]
     Version(u32),
@@ -155,7 +155,7 @@ impl IndexFile {
         let mut bytes = vec![0; PAGE];
         let read = self.file.read_at(&mut bytes, offset)?;
         if read < PAGE || !page::is_sound(&bytes) {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("index page at {offset} is damaged")));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("index page at {offset} is corrupt")));
         }
         Ok(Bytes::from(bytes))
     }

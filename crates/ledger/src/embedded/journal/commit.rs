@@ -225,7 +225,7 @@ impl Committer {
     /// Takes a batch back that could not be made durable, and fails the writers concerned: those with entries in it
     /// when nothing was written for want of room, all when the outcome is open. Never writes to the segment again.
     fn fail(&mut self, commands: &[Command], mut batch: Batch, error: &io::Error) {
-        tracing::error!(journal = self.number, %error, "a batch could not be made durable");
+        tracing::error!(journal = self.number, %error, "failed to write or sync a journal batch");
         self.engine.metrics.failed_batches.add(1);
         let cause = cause(error);
         let refused = is_refusal(error);

@@ -93,13 +93,13 @@ impl Committer {
             self.activate(spare);
             *self.journal().refusal.write() = None;
             self.count_refusing();
-            tracing::info!(journal = self.number, "appends are taken again");
+            tracing::info!(journal = self.number, "the journal accepts appends again");
         }
     }
 
     fn refuse(&mut self, error: &io::Error) -> Arc<str> {
-        tracing::error!(journal = self.number, %error, "no segment can be had, appends are refused");
-        let reason: Arc<str> = Arc::from(format!("no room for another segment: {error}"));
+        tracing::error!(journal = self.number, %error, "failed to allocate a segment; rejecting appends");
+        let reason: Arc<str> = Arc::from(format!("failed to allocate a segment: {error}"));
         *self.journal().refusal.write() = Some(Arc::clone(&reason));
         self.count_refusing();
         reason

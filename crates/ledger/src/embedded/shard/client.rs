@@ -60,7 +60,7 @@ fn closed() -> Error {
 }
 
 fn no_numbers() -> Error {
-    Error::Unavailable(Arc::from("the disk takes no note of the ledgers' numbers"))
+    Error::Unavailable(Arc::from("failed to reserve ledger IDs on disk"))
 }
 
 impl LedgerStore for Client {

@@ -34,7 +34,7 @@ impl LedgerWriter for Writer {
             return Err(AppendError::Unavailable(reason));
         }
         if body.bytes.len() > LONGEST {
-            return Err(AppendError::Unavailable(Arc::from("an entry must not be longer than 1 GiB")));
+            return Err(AppendError::Unavailable(Arc::from("an entry must not exceed 1 GiB")));
         }
         Ok(self.shard.append(&self.ledger, body))
     }
