@@ -6,6 +6,9 @@ use std::io::{self, IoSlice};
 use std::sync::Arc;
 
 mod directory;
+#[cfg_attr(target_os = "linux", path = "disk/linux.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "disk/portable.rs")]
+mod platform;
 #[cfg(feature = "test-disk")]
 pub mod sim;
 

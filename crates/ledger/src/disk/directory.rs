@@ -2,17 +2,17 @@
 
 use std::fs;
 use std::io::{self, IoSlice};
-use std::os::fd::AsRawFd;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Once, OnceLock};
 
-use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fallocate};
-
-use super::{ALIGNMENT, Disk, File};
+use super::{ALIGNMENT, Disk, File, platform};
 
 /// The most parts one vectored write takes (`IOV_MAX` of Linux).
 const MAX_PARTS: usize = 1024;
+
+/// The unit of `st_blocks`.
+const STAT_BLOCK_BYTES: u64 = 512;
 
 /// A directory of the file system.
 #[derive(Debug)]
@@ -106,13 +106,7 @@ impl OpenFile {
     }
 
     fn direct(&self) -> Option<&fs::File> {
-        let open = || {
-            // By its descriptor: the file may have got another name since.
-            let path = format!("/proc/self/fd/{}", self.file.as_raw_fd());
-            let flags = OFlags::DIRECT.bits().cast_signed();
-            fs::File::options().read(true).write(true).custom_flags(flags).open(path).ok()
-        };
-        self.direct.get_or_init(open).as_ref()
+        self.direct.get_or_init(|| platform::open_direct(&self.file)).as_ref()
     }
 }
 
@@ -177,10 +171,18 @@ impl File for OpenFile {
     }
 
     fn reserve(&self, length: u64) -> io::Result<()> {
-        match fallocate(&self.file, FallocateFlags::empty(), 0, length) {
-            Err(error) if error == rustix::io::Errno::OPNOTSUPP || error == rustix::io::Errno::NOSYS => Ok(()),
-            other => Ok(other?),
+        static WARNING: Once = Once::new();
+        platform::preallocate(&self.file, length)?;
+        // ZFS reports success but leaves the file sparse.
+        if self.file.metadata()?.blocks() * STAT_BLOCK_BYTES < length {
+            WARNING.call_once(|| {
+                tracing::warn!(
+                    event = "disk_reservation_unsupported",
+                    "failed to reserve disk space; acknowledgements and deletions may fail when the disk is full"
+                );
+            });
         }
+        Ok(())
     }
 
     fn truncate(&self, length: u64) -> io::Result<()> {
@@ -188,12 +190,10 @@ impl File for OpenFile {
     }
 
     fn will_read(&self, offset: u64, length: u64) {
-        // A hint that is not taken costs only time.
-        let _ = fadvise(&self.file, offset, std::num::NonZeroU64::new(length), Advice::WillNeed);
+        platform::prefetch(&self.file, offset, length);
     }
 
     fn will_not_read(&self, offset: u64, length: u64) {
-        // A hint that is not taken costs only memory the kernel can take back.
-        let _ = fadvise(&self.file, offset, std::num::NonZeroU64::new(length), Advice::DontNeed);
+        platform::evict(&self.file, offset, length);
     }
 }

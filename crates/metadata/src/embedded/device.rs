@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use redb::StorageBackend;
-use rustix::fs::{FallocateFlags, fallocate};
 
 /// How far behind the end of the file space is reserved, in bytes.
 const LEAST_AHEAD: u64 = 4 << 20;
@@ -50,8 +49,7 @@ impl Blocks for File {
         let Ok(len) = Blocks::len(self) else { return };
         // The database doubles its file until it is long.
         let ahead = len.clamp(LEAST_AHEAD, MOST_AHEAD);
-        let reserve = |bytes| fallocate(self, FallocateFlags::KEEP_SIZE, 0, bytes);
-        if let Err(error) = reserve(len + ahead).or_else(|_| reserve(len)) {
+        if let Err(error) = preallocate(self, len + ahead).or_else(|_| preallocate(self, len)) {
             tracing::debug!(%error, "failed to reserve disk space for metadata");
         }
     }
@@ -65,6 +63,17 @@ impl Blocks for File {
             tracing::warn!(%error, "failed to unlock the metadata file; it stays locked until the process exits");
         }
     }
+}
+
+/// Allocates the first `bytes` of a file without changing its length.
+#[cfg(target_os = "linux")]
+fn preallocate(file: &File, bytes: u64) -> io::Result<()> {
+    Ok(rustix::fs::fallocate(file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn preallocate(_: &File, _bytes: u64) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 /// Blocks as the database uses them. Clones are the same device, so that a database can be closed and opened again
