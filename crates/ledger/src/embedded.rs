@@ -54,6 +54,7 @@ pub use config::Config;
 pub use metrics::{Counter, Histogram, Metrics};
 pub(crate) use offline::Offline;
 pub use open::OpenError;
+pub(crate) use open::read_ceiling;
 
 use engine::{Engine, Segments, Signal};
 use index::PageCache;
@@ -114,7 +115,13 @@ impl EmbeddedStore {
     /// The store as seen from the calling shard. Must be called within a [`tokio::task::LocalSet`]: a local task ships
     /// what was appended and tells the sinks how that went.
     pub fn shard(&self) -> Rc<dyn LedgerStore> {
-        shard::Shard::start(Arc::clone(&self.engine))
+        shard::Shard::start(Arc::clone(&self.engine), None)
+    }
+
+    /// Like [`shard`](Self::shard), but with a private tail cache of `bytes`, which does not reduce the other shards'
+    /// shares of [`Config::cache_bytes`].
+    pub fn shard_with_cache(&self, bytes: usize) -> Rc<dyn LedgerStore> {
+        shard::Shard::start(Arc::clone(&self.engine), Some(bytes))
     }
 
     /// What it counts.

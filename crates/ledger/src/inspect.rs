@@ -89,6 +89,14 @@ pub fn ls(disk: &dyn Disk) -> Result<Vec<Ledger>, OpenError> {
     Ok(Offline::open(disk, Duration::ZERO)?.ledgers()?)
 }
 
+/// Returns an exclusive upper bound of the ledger IDs that a store has ever allocated.
+///
+/// # Errors
+/// [`OpenError`] when the directory cannot be read.
+pub fn id_ceiling(disk: &dyn Disk) -> Result<LedgerId, OpenError> {
+    Ok(LedgerId(crate::embedded::read_ceiling(disk)?))
+}
+
 /// Writes the entries of `ledger` in `range` to `out`, one a line: number, length, and the bytes in hexadecimal digits,
 /// or `damaged`, apart by tabs. Returns how many there were.
 ///

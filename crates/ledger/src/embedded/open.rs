@@ -213,7 +213,7 @@ pub(crate) fn header(file: &dyn File, number: u64) -> io::Result<Option<layout::
 }
 
 /// The number in `CEILING`, or 1.
-fn read_ceiling(disk: &dyn Disk) -> io::Result<u64> {
+pub(crate) fn read_ceiling(disk: &dyn Disk) -> io::Result<u64> {
     let text = match disk.open(CEILING) {
         Ok(file) => disk::read_all(&*file)?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),

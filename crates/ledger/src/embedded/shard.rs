@@ -43,15 +43,17 @@ pub(super) struct Shard {
 
 impl Shard {
     /// A shard's client; a local task runs for as long as it lives.
-    pub(super) fn start(engine: Arc<Engine>) -> Rc<dyn LedgerStore> {
-        engine.shards.fetch_add(1, Ordering::Relaxed);
+    pub(super) fn start(engine: Arc<Engine>, private_cache: Option<usize>) -> Rc<dyn LedgerStore> {
+        if private_cache.is_none() {
+            engine.shards.fetch_add(1, Ordering::Relaxed);
+        }
         let shard = Rc::new(Self {
             lanes: engine
                 .journals
                 .iter()
                 .map(|_| RefCell::new(Lane::new(engine.seed, engine.config.direct_bytes)))
                 .collect(),
-            tail: RefCell::new(Tail::new(&engine)),
+            tail: RefCell::new(Tail::new(&engine, private_cache)),
             inbox: Arc::default(),
             ledgers: RefCell::default(),
             waiting: RefCell::default(),
@@ -137,7 +139,9 @@ impl Shard {
 
 impl Drop for Shard {
     fn drop(&mut self) {
-        self.engine.shards.fetch_sub(1, Ordering::Relaxed);
+        if self.tail.get_mut().private_cache.is_none() {
+            self.engine.shards.fetch_sub(1, Ordering::Relaxed);
+        }
         self.inbox.waker.wake();
     }
 }

@@ -19,6 +19,8 @@ use crate::embedded::id_hash::IdMap;
 pub(super) struct Tail {
     engine: Arc<Engine>,
     pub(super) account: Account,
+    /// A fixed size in bytes, used instead of a share of the common cache.
+    pub(super) private_cache: Option<usize>,
     blocks: VecDeque<Option<Kept>>,
     /// The number of the first block.
     first: u64,
@@ -30,9 +32,9 @@ struct Kept {
 }
 
 impl Tail {
-    pub(super) fn new(engine: &Arc<Engine>) -> Self {
+    pub(super) fn new(engine: &Arc<Engine>, private_cache: Option<usize>) -> Self {
         let account = Account { shard: Arc::default(), store: Arc::clone(&engine.cached_bytes) };
-        Self { engine: Arc::clone(engine), account, blocks: VecDeque::new(), first: 0 }
+        Self { engine: Arc::clone(engine), account, private_cache, blocks: VecDeque::new(), first: 0 }
     }
 
     /// Begins a block and returns its number.
@@ -46,6 +48,7 @@ impl Tail {
         let index = (number - self.first) as usize;
         self.blocks[index] = Some(Kept { bytes, touched });
         let share = self.engine.config.cache_bytes / self.engine.shards.load(Ordering::Relaxed).max(1);
+        let share = self.private_cache.unwrap_or(share);
         while self.account.shard.load(Ordering::Relaxed) > share && matches!(self.blocks.front(), Some(Some(_))) {
             self.drop_first(ledgers);
         }
