@@ -25,6 +25,9 @@ mod memory;
 mod notification;
 mod open;
 pub mod path;
+#[cfg(any(feature = "etcd", feature = "zookeeper"))]
+mod properties;
+mod rebased;
 mod record;
 mod row;
 mod sessions;
@@ -39,14 +42,15 @@ pub use election::{Election, Leader, Leadership, current_leader, observe_leader}
 pub use embedded::{EmbeddedOptions, EmbeddedStore, FORMAT_VERSION, OpenError};
 pub use error::{Error, Result};
 #[cfg(feature = "etcd")]
-pub use etcd::{EtcdOptions, EtcdStore};
+pub use etcd::{EtcdConfig, EtcdConfigError, EtcdOptions, EtcdStore};
 pub use faulty::{Call, Fate, FaultyStore};
 pub use memory::MemoryStore;
 pub use notification::{Notification, NotificationKind, SessionEvent, SessionEvents, Watch};
-pub use open::{OpenStoreError, StoreOptions, open};
+pub use open::{Connector, OpenStoreError, StoreOptions, open};
+pub use rebased::RebasedStore;
 pub use record::{Durability, Expect, PutOptions, Record, Stat, Written};
 pub use settle::{delete_settled, put_settled};
-pub use store::{MAX_VALUE_BYTES, MetadataStore, SharedMetadataStore, delete_tree};
+pub use store::{MAX_VALUE_BYTES, MetadataStore, Pages, SharedMetadataStore, delete_tree};
 pub use url::{StoreUrl, UrlError};
 #[cfg(feature = "zookeeper")]
 pub use zookeeper::{SecurityError, ZookeeperOptions, ZookeeperSecurity, ZookeeperStore};

@@ -62,51 +62,65 @@ pub enum OpenStoreError {
 /// An embedded one blocks for as long as [`EmbeddedStore::open`] does; one on servers needs a tokio runtime for as long as
 /// it is used.
 pub async fn open(url: &StoreUrl, options: &StoreOptions) -> Result<SharedMetadataStore, OpenStoreError> {
-    match url {
-        StoreUrl::Memory => Ok(Arc::new(MemoryStore::new())),
-        StoreUrl::Embedded(file) => {
-            let file = file.as_ref().or(options.file.as_ref()).ok_or(OpenStoreError::NoFile)?;
-            Ok(Arc::new(EmbeddedStore::open(file, &options.embedded)?))
-        }
-        StoreUrl::Zookeeper(address) => zookeeper(url, address, options).await,
-        StoreUrl::Etcd { addresses, root } => etcd(url, addresses, root, options).await,
+    Connector::new(options.clone()).open(url).await
+}
+
+/// Opens stores with the same options and credentials.
+#[derive(Debug, Clone, Default)]
+pub struct Connector {
+    options: StoreOptions,
+    #[cfg(feature = "etcd")]
+    etcd: crate::EtcdConfig,
+}
+
+impl Connector {
+    /// Creates a connector that reaches etcd without TLS or login.
+    pub fn new(options: StoreOptions) -> Self {
+        Self { options, ..Self::default() }
     }
-}
 
-#[cfg(feature = "zookeeper")]
-async fn zookeeper(
-    url: &StoreUrl,
-    address: &str,
-    options: &StoreOptions,
-) -> Result<SharedMetadataStore, OpenStoreError> {
-    let options =
-        crate::ZookeeperOptions { session_timeout: options.session_timeout, security: options.zookeeper.clone() };
-    match crate::ZookeeperStore::connect(address, &options).await {
-        Ok(store) => Ok(Arc::new(store)),
-        Err(source) => Err(OpenStoreError::Servers { url: url.clone(), source }),
+    /// Sets TLS and login for etcd.
+    #[cfg(feature = "etcd")]
+    #[must_use]
+    pub fn with_etcd(self, etcd: crate::EtcdConfig) -> Self {
+        Self { etcd, ..self }
     }
-}
 
-#[cfg(not(feature = "zookeeper"))]
-async fn zookeeper(url: &StoreUrl, _: &str, _: &StoreOptions) -> Result<SharedMetadataStore, OpenStoreError> {
-    Err(OpenStoreError::NotBuilt { url: url.clone() })
-}
-
-#[cfg(feature = "etcd")]
-async fn etcd(
-    url: &StoreUrl,
-    addresses: &str,
-    root: &str,
-    options: &StoreOptions,
-) -> Result<SharedMetadataStore, OpenStoreError> {
-    let options = crate::EtcdOptions { session_timeout: options.session_timeout };
-    match crate::EtcdStore::connect(addresses, root, &options).await {
-        Ok(store) => Ok(Arc::new(store)),
-        Err(source) => Err(OpenStoreError::Servers { url: url.clone(), source }),
+    /// Opens the store that `url` names, as [`open()`] does.
+    pub async fn open(&self, url: &StoreUrl) -> Result<SharedMetadataStore, OpenStoreError> {
+        self.connect(url, None).await
     }
-}
 
-#[cfg(not(feature = "etcd"))]
-async fn etcd(url: &StoreUrl, _: &str, _: &str, _: &StoreOptions) -> Result<SharedMetadataStore, OpenStoreError> {
-    Err(OpenStoreError::NotBuilt { url: url.clone() })
+    /// Opens the store that `url` names for BookKeeper's tree at `root`, which bookies read and write too. On ZooKeeper
+    /// new nodes get the tree's ACL; on etcd keys are plain paths, as in Pulsar's metadata driver.
+    pub async fn open_ledger_tree(&self, url: &StoreUrl, root: &str) -> Result<SharedMetadataStore, OpenStoreError> {
+        self.connect(url, Some(root)).await
+    }
+
+    async fn connect(&self, url: &StoreUrl, ledger_tree: Option<&str>) -> Result<SharedMetadataStore, OpenStoreError> {
+        let options = &self.options;
+        let session_timeout = options.session_timeout;
+        let failed = |source| OpenStoreError::Servers { url: url.clone(), source };
+        Ok(match url {
+            StoreUrl::Memory => Arc::new(MemoryStore::new()),
+            StoreUrl::Embedded(file) => {
+                let file = file.as_ref().or(options.file.as_ref()).ok_or(OpenStoreError::NoFile)?;
+                Arc::new(EmbeddedStore::open(file, &options.embedded)?)
+            }
+            #[cfg(feature = "zookeeper")]
+            StoreUrl::Zookeeper(address) => {
+                let options = crate::ZookeeperOptions { session_timeout, security: options.zookeeper.clone() };
+                Arc::new(crate::ZookeeperStore::open(address, &options, ledger_tree).await.map_err(failed)?)
+            }
+            #[cfg(feature = "etcd")]
+            StoreUrl::Etcd { addresses, root } => {
+                use crate::etcd::Layout;
+                let layout = if ledger_tree.is_some() { Layout::Plain } else { Layout::Tree };
+                let options = crate::EtcdOptions { session_timeout };
+                Arc::new(crate::EtcdStore::open(addresses, root, &options, &self.etcd, layout).await.map_err(failed)?)
+            }
+            #[cfg(not(all(feature = "etcd", feature = "zookeeper")))]
+            _ => return Err(OpenStoreError::NotBuilt { url: url.clone() }),
+        })
+    }
 }

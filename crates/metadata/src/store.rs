@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use futures::stream::{self, BoxStream};
 
 use crate::{Error, Expect, PutOptions, Record, Result, SessionEvents, Watch, Written};
 
@@ -12,6 +13,9 @@ pub const MAX_VALUE_BYTES: usize = 1_000_000;
 
 /// A metadata store shared between components.
 pub type SharedMetadataStore = Arc<dyn MetadataStore>;
+
+/// The pages of a scan; see [`MetadataStore::scan_pages`].
+pub type Pages<'a> = BoxStream<'a, Result<Vec<(String, Record)>>>;
 
 /// Rows one call of the provided methods reads at a time.
 const PAGE: usize = 1_000;
@@ -52,7 +56,7 @@ pub trait MetadataStore: Send + Sync + 'static {
 
     /// Up to `limit` names one level below `path`, sorted by bytes, beginning after the name `after`.
     ///
-    /// The cost grows with `limit` only: it is the way to list a directory of any size.
+    /// ZooKeeper cannot page and transfers every name for each call: use [`MetadataStore::children`] to list them all.
     fn children_page<'a>(
         &'a self,
         path: &'a str,
@@ -70,6 +74,16 @@ pub trait MetadataStore: Send + Sync + 'static {
         after: Option<&'a str>,
         limit: usize,
     ) -> BoxFuture<'a, Result<Vec<(String, Record)>>>;
+
+    /// Streams every record below `path` in the order of [`MetadataStore::scan`], `page_size` at a time. Unlike repeated
+    /// calls of `scan`, this has linear cost on every engine. Records created meanwhile may be missed.
+    fn scan_pages<'a>(&'a self, path: &'a str, page_size: usize) -> Pages<'a> {
+        Box::pin(stream::try_unfold(None, move |after: Option<String>| async move {
+            let page = self.scan(path, after.as_deref(), page_size.max(1)).await?;
+            let last = page.last().map(|(path, _)| path.clone());
+            Ok(last.is_some().then_some((page, last)))
+        }))
+    }
 
     /// Every later change at or below `path`.
     fn watch<'a>(&'a self, path: &'a str) -> BoxFuture<'a, Result<Watch>>;
@@ -96,8 +110,7 @@ pub trait MetadataStore: Send + Sync + 'static {
         Box::pin(async move { Ok(self.get(path).await?.is_some()) })
     }
 
-    /// All names one level below `path`, sorted by bytes. For directories that may be large, use
-    /// [`MetadataStore::children_page`].
+    /// All names one level below `path`, sorted by bytes. The cost is linear in their number.
     fn children<'a>(&'a self, path: &'a str) -> BoxFuture<'a, Result<Vec<String>>> {
         Box::pin(async move {
             let mut names = self.children_page(path, None, PAGE).await?;

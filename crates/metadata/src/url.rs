@@ -12,8 +12,8 @@ use crate::path;
 /// |---|---|
 /// | `memory:`, `memory:NAME` | in this process, gone with it; the name is for people |
 /// | `embedded:`, `embedded:FILE` | in a file of this process, by default the one the program has for it |
-/// | `zk:HOST:PORT,HOST:PORT/ROOT`, or without `zk:` | on ZooKeeper, below ROOT if there is one |
-/// | `etcd:http://HOST:PORT,http://HOST:PORT/ROOT` | on etcd, below ROOT if there is one; `http://` may be left out |
+/// | `zk:HOST:PORT,HOST:PORT/ROOT`, or without `zk:` | on ZooKeeper, below ROOT if there is one; after `zk:` the port defaults to 2181 |
+/// | `etcd:http://HOST:PORT,http://HOST:PORT/ROOT` | on etcd, below ROOT if there is one; `http://` may be left out; `https://` for TLS |
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StoreUrl {
     /// In memory.
@@ -56,8 +56,8 @@ pub enum UrlError {
         /// The path.
         root: String,
     },
-    /// etcd is to be reached over TLS, which this program cannot.
-    #[error("{url:?} asks for TLS to etcd, which is not supported: use http://")]
+    /// Only some of the etcd servers are to be reached over TLS.
+    #[error("{url:?} mixes TLS and plain text: use https:// for every etcd server or for none")]
     Tls {
         /// The text.
         url: String,
@@ -79,12 +79,22 @@ impl FromStr for StoreUrl {
         match scheme {
             "memory" => Ok(Self::Memory),
             "embedded" => Ok(Self::Embedded(Some(rest).filter(|file| !file.is_empty()).map(PathBuf::from))),
-            "zk" => zookeeper(url, rest),
+            "zk" => zookeeper(url, &with_default_ports(rest)),
             "etcd" => etcd(url, rest),
             _ if zookeeper(url, url).is_ok() => zookeeper(url, url),
             _ => Err(UrlError::UnknownScheme { url: url.to_owned() }),
         }
     }
+}
+
+/// Appends ZooKeeper's default port to each server that has none.
+fn with_default_ports(address: &str) -> String {
+    let (servers, root) = address.split_at(address.find('/').unwrap_or(address.len()));
+    let complete = |server: &str| {
+        let lacks_port = server.ends_with(']') || !(server.is_empty() || server.contains(':'));
+        if lacks_port { format!("{server}:2181") } else { server.to_owned() }
+    };
+    servers.split(',').map(complete).collect::<Vec<_>>().join(",") + root
 }
 
 fn zookeeper(url: &str, rest: &str) -> Result<StoreUrl, UrlError> {
@@ -95,13 +105,14 @@ fn zookeeper(url: &str, rest: &str) -> Result<StoreUrl, UrlError> {
 }
 
 fn etcd(url: &str, rest: &str) -> Result<StoreUrl, UrlError> {
-    if rest.contains("https://") {
+    let scheme = if rest.contains("https://") { "https://" } else { "http://" };
+    if scheme == "https://" && !rest.split(',').all(|address| address.starts_with(scheme)) {
         return Err(UrlError::Tls { url: url.to_owned() });
     }
     let last = rest.rfind(',').map_or(0, |comma| comma + 1);
     let host = rest[last..].find("://").map_or(last, |scheme| last + scheme + "://".len());
     let (addresses, root) = rest.split_at(rest[host..].find('/').map_or(rest.len(), |slash| host + slash));
-    let servers = addresses.split(',').map(|address| address.strip_prefix("http://").unwrap_or(address));
+    let servers = addresses.split(',').map(|address| address.strip_prefix(scheme).unwrap_or(address));
     check_servers(url, servers)?;
     let root = check_root(url, root)?;
     Ok(StoreUrl::Etcd { addresses: addresses.to_owned(), root: root.to_owned() })
@@ -166,6 +177,8 @@ mod tests {
                 StoreUrl::Zookeeper("my-host.example:2181,[::1]:2181".into()),
                 "zk:my-host.example:2181,[::1]:2181",
             ),
+            ("zk:a,[::1],b:2/x", StoreUrl::Zookeeper("a:2181,[::1]:2181,b:2/x".into()), "zk:a:2181,[::1]:2181,b:2/x"),
+            ("etcd:https://a:2379/x", etcd("https://a:2379", "/x"), "etcd:https://a:2379/x"),
             ("etcd:http://a:2379", etcd("http://a:2379", "/"), "etcd:http://a:2379"),
             ("etcd:a:2379,http://b:2379/x/y", etcd("a:2379,http://b:2379", "/x/y"), "etcd:a:2379,http://b:2379/x/y"),
         ] {
@@ -182,13 +195,9 @@ mod tests {
         for text in ["", "rocksdb:/data", "oxia://host:6648/default", "http", "host:port"] {
             assert_eq!(text.parse::<StoreUrl>(), Err(UrlError::UnknownScheme { url: url(text) }), "{text}");
         }
-        for (text, server) in [
-            ("zk:", ""),
-            ("zk:a", "a"),
-            ("zk:a:0", "a:0"),
-            ("etcd:http://a:2379,,", ""),
-            ("etcd:ftp://a:1", "ftp://a:1"),
-        ] {
+        for (text, server) in
+            [("zk:", ""), ("zk:a:0", "a:0"), ("etcd:http://a:2379,,", ""), ("etcd:ftp://a:1", "ftp://a:1")]
+        {
             assert_eq!(
                 text.parse::<StoreUrl>(),
                 Err(UrlError::BadServer { url: url(text), server: url(server) }),
@@ -197,6 +206,6 @@ mod tests {
         }
         let bad_root = UrlError::BadRoot { url: url("zk:a:1//b"), root: url("//b") };
         assert_eq!("zk:a:1//b".parse::<StoreUrl>(), Err(bad_root));
-        assert_eq!("etcd:https://a:1".parse::<StoreUrl>(), Err(UrlError::Tls { url: url("etcd:https://a:1") }));
+        assert_eq!("etcd:https://a:1,b:1".parse::<StoreUrl>(), Err(UrlError::Tls { url: url("etcd:https://a:1,b:1") }));
     }
 }

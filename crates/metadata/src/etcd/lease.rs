@@ -7,6 +7,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::layout::Layout;
 use super::message::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseRevokeRequest,
     LeaseRevokeResponse,
@@ -14,7 +15,7 @@ use super::message::{
 use super::servers::{Failure, Servers};
 use crate::row::NO_SESSION;
 use crate::sessions::Session;
-use crate::{Error, Result, SessionEvent, key};
+use crate::{Error, Result, SessionEvent};
 
 const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
@@ -28,6 +29,7 @@ pub(super) struct Link {
     pub(super) session: Session,
     /// The key of the path that stands for the root.
     pub(super) root: String,
+    pub(super) layout: Layout,
     /// The present session's lease; none between two.
     lease: watch::Sender<Option<i64>>,
     /// Makes a session look after its lease at once.
@@ -43,13 +45,14 @@ struct Lease {
 }
 
 impl Link {
-    pub(super) async fn open(servers: Servers, root: &str) -> Result<Arc<Self>> {
+    pub(super) async fn open(servers: Servers, root: &str, layout: Layout) -> Result<Arc<Self>> {
         let servers = Arc::new(servers);
         let lease = grant(&servers).await.map_err(Failure::into_read_error)?;
         let link = Arc::new(Self {
             servers: Arc::clone(&servers),
             session: Session::new(lease.id.cast_unsigned()),
-            root: key::encode(root),
+            root: layout.encode(root),
+            layout,
             lease: watch::Sender::new(Some(lease.id)),
             doubt: Arc::default(),
         });
@@ -190,19 +193,21 @@ mod tests {
     use std::net::TcpListener;
 
     use super::*;
-    use crate::EtcdOptions;
+    use crate::{EtcdConfig, EtcdOptions};
 
     #[tokio::test(start_paused = true)]
     async fn a_session_is_over_when_the_servers_may_have_ended_it() {
         // Takes connections, and says nothing.
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();
         let options = EtcdOptions::default();
-        let servers = Arc::new(Servers::new(&silent.local_addr().unwrap().to_string(), &options).unwrap());
+        let address = silent.local_addr().unwrap().to_string();
+        let servers = Arc::new(Servers::new(&address, &options, &EtcdConfig::default()).unwrap());
         let lease = Lease { id: 1, since: Instant::now(), time: options.session_timeout };
         let link = Arc::new(Link {
             servers: Arc::clone(&servers),
             session: Session::new(1),
-            root: key::encode("/"),
+            root: String::new(),
+            layout: Layout::Tree,
             lease: watch::Sender::new(None),
             doubt: Arc::default(),
         });

@@ -6,13 +6,19 @@
 //!
 //! The messages are written by hand, because the client crates need protoc at build time.
 
+mod config;
+mod layout;
 mod lease;
 mod message;
+mod plain;
+mod quota;
 mod rows;
 mod servers;
 mod store;
 mod txn;
 mod watch;
 
+pub use config::{EtcdConfig, EtcdConfigError};
+pub(crate) use layout::Layout;
 pub use servers::EtcdOptions;
 pub use store::EtcdStore;

@@ -13,7 +13,7 @@ const PAGE: usize = 200;
 impl Link {
     /// The key of a row.
     pub(super) fn key_of(&self, path: &str) -> String {
-        format!("{}{}", self.root, key::encode(path))
+        format!("{}{}", self.root, self.layout.encode(path))
     }
 
     /// The path of a key; nothing for keys that are not of this store.
@@ -30,17 +30,15 @@ impl Link {
 
     /// The store's revision as of now.
     pub(super) async fn revision(&self) -> Result<i64> {
-        let key = self.key_of("/").into_bytes();
-        let range = RangeRequest { key: [key, vec![0]].concat(), count_only: true, ..RangeRequest::default() };
+        let (key, _) = self.layout.descendants(&self.root);
+        let range = RangeRequest { key: key.into_bytes(), count_only: true, ..RangeRequest::default() };
         Ok(self.range(range).await?.header.unwrap_or_default().revision)
     }
 
     pub(super) async fn scan(&self, path: &str, after: Option<&str>, limit: usize) -> Result<Vec<(String, Record)>> {
-        let parent = self.key_of(path);
-        let below = key::below_start(&parent);
+        let (below, end) = self.layout.descendants(&self.key_of(path));
         let mut from =
             after.map_or_else(|| below.clone(), |after| below.clone().max(format!("{}\0", self.key_of(after))));
-        let end = key::below_end(&parent);
         let reader = self.session.id();
         let mut rows = Vec::new();
         while rows.len() < limit && from < end {
@@ -98,7 +96,7 @@ impl Link {
         Ok(names)
     }
 
-    async fn range(&self, range: RangeRequest) -> Result<RangeResponse> {
+    pub(super) async fn range(&self, range: RangeRequest) -> Result<RangeResponse> {
         self.servers.read(RANGE, range).await.map_err(Failure::into_read_error)
     }
 }

@@ -1,20 +1,24 @@
 //! Calls to whichever server answers.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream;
 use prost::Message;
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
-use tonic::metadata::MetadataValue;
+use tonic::metadata::{AsciiMetadataValue, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, ConnectError, Status, Streaming};
 use tonic_prost::ProstCodec;
 
+use super::EtcdConfig;
+use super::message::{AuthenticateRequest, AuthenticateResponse};
 use crate::{Error, Result};
 
+const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
 /// How long after all servers failed they are tried again.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -35,6 +39,7 @@ impl Default for EtcdOptions {
 /// The servers of one cluster.
 pub(super) struct Servers {
     endpoints: Vec<Endpoint>,
+    login: Option<AuthenticateRequest>,
     current: watch::Sender<Connection>,
     pub(super) patience: Duration,
 }
@@ -45,6 +50,24 @@ pub(super) struct Connection {
     channel: Channel,
     /// Grows with every connection.
     number: usize,
+    /// Fetched on first use. When it expires the connection is replaced, which also restarts the watches.
+    token: Arc<OnceCell<AsciiMetadataValue>>,
+}
+
+impl Connection {
+    fn new(endpoint: &Endpoint, number: usize) -> Self {
+        Self { channel: endpoint.connect_lazy(), number, token: Arc::default() }
+    }
+
+    async fn authenticate(&self, login: &AuthenticateRequest) -> Result<AsciiMetadataValue, Status> {
+        let codec = ProstCodec::<AuthenticateRequest, AuthenticateResponse>::default();
+        let mut grpc = ready(self).await?;
+        let response = grpc.unary(with_leader(login.clone()), PathAndQuery::from_static(AUTHENTICATE), codec).await?;
+        let token = response.into_inner().token.parse::<AsciiMetadataValue>();
+        let mut token = token.map_err(|_| Status::invalid_argument("etcd returned a malformed token"))?;
+        token.set_sensitive(true);
+        Ok(token)
+    }
 }
 
 /// Why a call has no answer.
@@ -83,19 +106,14 @@ impl Failure {
 
 impl Servers {
     /// From `http://host:port,host:port`.
-    pub(super) fn new(addresses: &str, options: &EtcdOptions) -> Result<Self> {
+    pub(super) fn new(addresses: &str, options: &EtcdOptions, config: &EtcdConfig) -> Result<Self> {
         let endpoints: Vec<Endpoint> = addresses
             .split(',')
-            .map(|address| {
-                let address = address.trim();
-                let url = if address.contains("://") { address.to_owned() } else { format!("http://{address}") };
-                Endpoint::from_shared(url).map(|endpoint| endpoint.connect_timeout(options.session_timeout / 4))
-            })
-            .collect::<Result<_, _>>()
-            .map_err(|error| Error::unavailable(format!("invalid etcd address {addresses}: {error}")))?;
+            .map(|address| Ok(config.endpoint(address.trim())?.connect_timeout(options.session_timeout / 4)))
+            .collect::<Result<_>>()?;
         let Some(first) = endpoints.first() else { return Err(Error::unavailable("no etcd address is configured")) };
-        let current = watch::Sender::new(Connection { channel: first.connect_lazy(), number: 0 });
-        Ok(Self { endpoints, current, patience: options.session_timeout })
+        let current = watch::Sender::new(Connection::new(first, 0));
+        Ok(Self { endpoints, login: config.login.clone(), current, patience: options.session_timeout })
     }
 
     pub(super) fn current(&self) -> Connection {
@@ -114,7 +132,7 @@ impl Servers {
             let is_current = current.number == connection.number;
             if is_current {
                 let number = current.number + 1;
-                *current = Connection { channel: self.endpoints[number % self.endpoints.len()].connect_lazy(), number };
+                *current = Connection::new(&self.endpoints[number % self.endpoints.len()], number);
             }
             is_current
         });
@@ -172,14 +190,25 @@ impl Servers {
         }
     }
 
+    /// Wraps a message in a request that carries the connection's token, logging in first if necessary.
+    async fn authorized<T>(&self, connection: &Connection, message: T) -> Result<tonic::Request<T>, Status> {
+        let mut request = with_leader(message);
+        if let Some(login) = &self.login {
+            let token = connection.token.get_or_try_init(|| Box::pin(connection.authenticate(login))).await?;
+            request.metadata_mut().insert("token", token.clone());
+        }
+        Ok(request)
+    }
+
     async fn once<A, B>(&self, connection: &Connection, method: &'static str, request: A) -> Result<B, Status>
     where
         A: Message + 'static,
         B: Message + Default + 'static,
     {
+        let request = self.authorized(connection, request).await?;
         let mut grpc = ready(connection).await?;
         let codec = ProstCodec::<A, B>::default();
-        Ok(grpc.unary(with_leader(request), PathAndQuery::from_static(method), codec).await?.into_inner())
+        Ok(grpc.unary(request, PathAndQuery::from_static(method), codec).await?.into_inner())
     }
 
     /// One answer of a method that answers with a stream.
@@ -196,9 +225,9 @@ impl Servers {
     {
         let until = until.min(Instant::now() + self.answer_time());
         let answer = async {
+            let requests = self.authorized(connection, stream::iter([request])).await?;
             let mut grpc = ready(connection).await?;
             let codec = ProstCodec::<A, B>::default();
-            let requests = with_leader(stream::iter([request]));
             let answers = grpc.streaming(requests, PathAndQuery::from_static(method), codec).await?;
             answers.into_inner().message().await?.ok_or_else(|| Status::unknown("etcd closed the stream"))
         };
@@ -219,11 +248,12 @@ impl Servers {
         A: Message + 'static,
         B: Message + Default + 'static,
     {
-        let mut grpc = ready(connection).await?;
-        let codec = ProstCodec::<A, B>::default();
         // The servers end the stream when no more requests can come.
         let requests = futures::StreamExt::chain(stream::iter([request]), stream::pending());
-        Ok(grpc.streaming(with_leader(requests), PathAndQuery::from_static(method), codec).await?.into_inner())
+        let requests = self.authorized(connection, requests).await?;
+        let mut grpc = ready(connection).await?;
+        let codec = ProstCodec::<A, B>::default();
+        Ok(grpc.streaming(requests, PathAndQuery::from_static(method), codec).await?.into_inner())
     }
 }
 
@@ -247,14 +277,15 @@ trait Undone {
 
 impl Undone for Status {
     fn undone(mut self, source: tonic::transport::Error) -> Self {
-        self.set_source(std::sync::Arc::new(ConnectError(source.into())));
+        self.set_source(Arc::new(ConnectError(source.into())));
         self
     }
 }
 
 fn judge(status: Status) -> Failure {
     let why = status.message().to_owned();
-    if is_unconnected(&status) {
+    let token_expired = why.contains("invalid auth token") || why.contains("revision") && why.ends_with("is old");
+    if is_unconnected(&status) || token_expired {
         return Failure::Undone(why);
     }
     match status.code() {

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 
 use super::lease::Link;
 use super::servers::{EtcdOptions, Servers};
-use super::watch;
+use super::{EtcdConfig, Layout, quota, watch};
 use crate::{Expect, MetadataStore, PutOptions, Record, Result, SessionEvents, Watch, Written, path};
 
 /// A handle of a store that lies on etcd 3.4 or later: one lease, whose end is told before the servers can think it
@@ -27,8 +27,20 @@ impl EtcdStore {
     /// Fails with [`Error::InvalidPath`](crate::Error::InvalidPath), or with
     /// [`Error::Unavailable`](crate::Error::Unavailable) if no server can be reached within the session's time.
     pub async fn connect(addresses: &str, root: &str, options: &EtcdOptions) -> Result<Self> {
+        Self::open(addresses, root, options, &EtcdConfig::default(), Layout::Tree).await
+    }
+
+    pub(crate) async fn open(
+        addresses: &str,
+        root: &str,
+        options: &EtcdOptions,
+        config: &EtcdConfig,
+        layout: Layout,
+    ) -> Result<Self> {
         path::validate(root)?;
-        Ok(Self { link: Link::open(Servers::new(addresses, options)?, root).await? })
+        let link = Link::open(Servers::new(addresses, options, config)?, root, layout).await?;
+        quota::monitor(&link, config.quota_bytes);
+        Ok(Self { link })
     }
 
     /// Ends this handle's session as the servers do when they have not heard of it for too long: its ephemeral rows
@@ -84,8 +96,15 @@ impl MetadataStore for EtcdStore {
     ) -> BoxFuture<'a, Result<Vec<String>>> {
         Box::pin(async move {
             path::validate(path)?;
-            self.link.children_page(path, after, limit).await
+            match self.link.layout {
+                Layout::Tree => self.link.children_page(path, after, limit).await,
+                Layout::Plain => self.link.plain_children(path, after, limit).await,
+            }
         })
+    }
+
+    fn children<'a>(&'a self, path: &'a str) -> BoxFuture<'a, Result<Vec<String>>> {
+        self.children_page(path, None, usize::MAX)
     }
 
     fn scan<'a>(
@@ -96,7 +115,10 @@ impl MetadataStore for EtcdStore {
     ) -> BoxFuture<'a, Result<Vec<(String, Record)>>> {
         Box::pin(async move {
             path::validate(path)?;
-            self.link.scan(path, after, limit).await
+            match self.link.layout {
+                Layout::Tree => self.link.scan(path, after, limit).await,
+                Layout::Plain => self.link.plain_scan(path, after, limit).await,
+            }
         })
     }
 

@@ -9,13 +9,11 @@ use super::message::{
 };
 use super::rows::{self, unsigned};
 use super::servers::Failure;
-use crate::{Error, Expect, MAX_VALUE_BYTES, PutOptions, Result, Stat, Written, key, path};
+use crate::{Error, Expect, MAX_VALUE_BYTES, PutOptions, Result, Stat, Written, path};
 
 const TXN: &str = "/etcdserverpb.KV/Txn";
 const EQUAL: i32 = 0;
 const GREATER: i32 = 1;
-/// Begins the keys that number rows; no row's key begins so.
-const COUNTER: &str = "\u{2}";
 /// How often a write is decided anew because others were faster.
 const ATTEMPTS: usize = 1_000;
 /// Size of a value that is not sent twice in one transaction, which etcd would find too large.
@@ -108,7 +106,7 @@ impl Link {
     /// Takes a number that no other row below the parent of `path` gets: how often their counter was written before. Nobody has to
     /// try again, however many come at once.
     pub(super) async fn draw(&self, path: &str) -> Result<String> {
-        let counter = format!("{COUNTER}{}", self.key_of(path::parent(path).unwrap_or("/")));
+        let counter = self.layout.counter(self.key_of(path::parent(path).unwrap_or("/")));
         let count = PutRequest { key: counter.into_bytes(), prev_kv: true, ..PutRequest::default() };
         let done =
             self.commit(path, TxnRequest { success: vec![op(Request::Put(count))], ..TxnRequest::default() }).await?;
@@ -118,7 +116,7 @@ impl Link {
 
     pub(super) async fn delete(&self, path: &str, expect: Expect) -> Result<()> {
         let row_key = self.key_of(path);
-        let (below, below_end) = (key::below_start(&row_key).into_bytes(), key::below_end(&row_key).into_bytes());
+        let (below, below_end) = self.layout.descendants(&row_key);
         let key = row_key.into_bytes();
         let as_expected = match expect {
             Expect::Any => version(&key, GREATER, 0),
@@ -126,7 +124,7 @@ impl Link {
             // Never so: a row that is to be deleted is there.
             Expect::Absent => version(&key, GREATER, i64::MAX),
         };
-        let no_rows_below = Compare { range_end: below_end.clone(), ..version(&below, EQUAL, 0) };
+        let no_rows_below = Compare { range_end: below_end.into_bytes(), ..version(below.as_bytes(), EQUAL, 0) };
         let txn = TxnRequest {
             compare: vec![as_expected, no_rows_below],
             success: vec![op(Request::DeleteRange(DeleteRangeRequest { key: key.clone() }))],

@@ -13,7 +13,7 @@ use super::rows::unsigned;
 use super::servers::Servers;
 use crate::fed::Fed;
 use crate::feed::{Feed, feed};
-use crate::{Notification, NotificationKind, Result, Watch, key, path};
+use crate::{Notification, NotificationKind, Result, Watch, path};
 
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 const DELETED: i32 = 1;
@@ -25,7 +25,9 @@ pub(super) async fn watch(link: &Arc<Link>, path: &str) -> Result<Watch> {
     let next = link.revision().await? + 1;
     let (feed, listener) = feed();
     let servers = Arc::clone(&link.servers);
-    let telling = Telling { link: Arc::downgrade(link), key: link.key_of(path), prefix: path.to_owned(), feed, next };
+    let key = link.key_of(path);
+    let (_, range_end) = link.layout.descendants(&key);
+    let telling = Telling { link: Arc::downgrade(link), key, range_end, prefix: path.to_owned(), feed, next };
     let end = link.end();
     let task = tokio::spawn(async move {
         tokio::select! {
@@ -48,6 +50,7 @@ enum End {
 struct Telling {
     link: Weak<Link>,
     key: String,
+    range_end: String,
     prefix: String,
     feed: Feed<Notification>,
     /// The first revision that is not told yet.
@@ -77,7 +80,7 @@ impl Telling {
         let create = WatchCreateRequest {
             key: self.key.clone().into_bytes(),
             // The row and everything below it.
-            range_end: key::below_end(&self.key).into_bytes(),
+            range_end: self.range_end.clone().into_bytes(),
             start_revision: self.next,
             progress_notify: true,
         };
@@ -112,6 +115,10 @@ impl Telling {
             let Some(kv) = kv else { continue };
             self.next = self.next.max(kv.mod_revision + 1);
             let Some(path) = link.path_of(&kv.key) else { continue };
+            // In the plain layout the watched range also contains siblings such as `/a-b` for `/a`.
+            if !path::is_at_or_below(&path, &self.prefix) {
+                continue;
+            }
             let kind = match kv.version {
                 _ if *kind == DELETED => NotificationKind::Deleted,
                 1 => NotificationKind::Created,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use zookeeper_client::{Acls, Client, CreateMode, Error};
+use zookeeper_client::{Acl, Acls, Client, CreateMode, Error};
 
 use super::security::ZookeeperSecurity;
 
@@ -28,6 +28,8 @@ pub(super) struct Servers {
     /// The path that stands for the root, if it is not the root.
     root: Option<String>,
     options: ZookeeperOptions,
+    /// Replaces the default ACL of new nodes.
+    acl: Option<Vec<Acl>>,
 }
 
 impl Servers {
@@ -39,7 +41,7 @@ impl Servers {
             }
             None => (address, None),
         };
-        Self { hosts: hosts.to_owned(), root: root.map(str::to_owned), options }
+        Self { hosts: hosts.to_owned(), root: root.map(str::to_owned), options, acl: None }
     }
 
     /// The time after which a silent client's session is over, as asked for.
@@ -53,13 +55,22 @@ impl Servers {
     }
 
     /// Who may do what with a new row.
-    pub(super) fn acls(&self) -> Acls<'static> {
+    pub(super) fn acls(&self) -> Acls<'_> {
+        if let Some(acl) = &self.acl {
+            return Acls::new(acl);
+        }
         if self.options.security.login.is_some() { Acls::creator_all() } else { Acls::anyone_all() }
+    }
+
+    /// Gives new nodes the ACL of BookKeeper's tree at `root`.
+    pub(super) async fn share_with_bookies(&mut self, client: &Client, root: &str) -> Result<(), Error> {
+        self.acl = Some(super::acl::of_ledger_tree(client, root, &self.options.security).await?);
+        Ok(())
     }
 
     /// A client with a new session.
     pub(super) async fn connect(&self) -> Result<Client, Error> {
-        let ZookeeperSecurity { tls, login } = &self.options.security;
+        let ZookeeperSecurity { tls, login, .. } = &self.options.security;
         let mut connector = Client::connector().with_session_timeout(self.options.session_timeout);
         if let Some(login) = login {
             connector = connector.with_auth("digest", login.as_bytes());

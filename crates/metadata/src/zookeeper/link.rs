@@ -35,8 +35,11 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) async fn open(servers: Servers) -> Result<Arc<Self>> {
+    pub(super) async fn open(mut servers: Servers, ledger_tree: Option<&str>) -> Result<Arc<Self>> {
         let client = servers.connect().await.map_err(Error::unavailable)?;
+        if let Some(root) = ledger_tree {
+            servers.share_with_bookies(&client, root).await.map_err(Error::unavailable)?;
+        }
         let (states, granted) = (client.state_watcher(), client.session_timeout());
         let session = Session::new(session_number(&client));
         let client = watch::Sender::new(Some(client));

@@ -12,6 +12,7 @@
 //! at a version above 0, a watch may tell of a node that is no row, and numbers begin anew when the row above the
 //! numbered ones was deleted.
 
+mod acl;
 mod connect;
 mod draw;
 mod link;

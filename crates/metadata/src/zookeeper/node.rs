@@ -14,6 +14,17 @@ pub(super) const COUNTER: &[u8] = b"\0plerion/counter";
 /// Two versions that a node may have without being a row: as it was made, and after it became a counter.
 pub(super) const LAST_PLACE_VERSION: u64 = 1;
 
+/// The default `jute.maxbuffer`, less room for the header, the root path and the ACL.
+const MAX_REQUEST_BYTES: usize = 1_040_000;
+
+/// Rejects a request that would make the server drop the connection, and with it every other request in flight.
+pub(super) fn check_request_size(path: &str, value: &[u8]) -> Result<(), Error> {
+    if path.len() + value.len() <= MAX_REQUEST_BYTES {
+        return Ok(());
+    }
+    Err(Error::InvalidPath { path: path.chars().take(100).collect(), why: "too long for a ZooKeeper request" })
+}
+
 /// A node as it was read.
 pub(super) struct Node {
     pub(super) value: Vec<u8>,

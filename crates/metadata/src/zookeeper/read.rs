@@ -93,8 +93,17 @@ impl Link {
 
     /// Rows below `path`, each before those below it, by names.
     pub(super) async fn scan(&self, path: &str, after: Option<&str>, limit: usize) -> Result<Vec<(String, Record)>> {
+        self.resume_scan(&mut vec![self.level(path, after).await?], after, limit).await
+    }
+
+    /// Reads the next `limit` records of a scan. `levels` keeps the names already fetched, one entry per depth.
+    pub(super) async fn resume_scan(
+        &self,
+        levels: &mut Vec<Level>,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(String, Record)>> {
         let mut rows = Vec::new();
-        let mut levels = vec![self.level(path, after).await?];
         let reader = self.session.id();
         while let Some(level) = levels.last_mut() {
             if rows.len() >= limit {
@@ -119,7 +128,7 @@ impl Link {
     }
 
     /// The nodes below `path`, without those that a scan which has come to `after` is done with.
-    async fn level(&self, path: &str, after: Option<&str>) -> Result<Level> {
+    pub(super) async fn level(&self, path: &str, after: Option<&str>) -> Result<Level> {
         let mut names: VecDeque<String> = self.names(path).await?.into();
         let seen = after.filter(|after| path::is_at_or_below(after, path)).and_then(|after| {
             let rest = if path == "/" { after } else { &after[path.len()..] };
@@ -138,6 +147,7 @@ impl Link {
     where
         F: Future<Output = Result<T, ZkError>>,
     {
+        node::check_request_size(path, &[])?;
         let mut attempts = 0;
         loop {
             let client = self.client().await?;
@@ -151,7 +161,7 @@ impl Link {
 }
 
 /// The nodes of one parent that a scan has yet to go through.
-struct Level {
+pub(super) struct Level {
     path: String,
     names: VecDeque<String>,
     read: VecDeque<(String, Option<Node>)>,

@@ -4,12 +4,16 @@ use std::path::{Path, PathBuf};
 
 use zookeeper_client::TlsOptions;
 
+use crate::properties::property;
+
 /// How a handle proves to the servers who it is, and they to it.
 #[derive(Debug, Clone, Default)]
 pub struct ZookeeperSecurity {
     pub(super) tls: Option<TlsOptions>,
     /// `USER:PASSWORD` of the scheme `digest`.
     pub(super) login: Option<String>,
+    /// The ACL of new nodes in BookKeeper's tree, in the syntax of ZooKeeper's `setAcl`.
+    pub(super) ledgers_acl: Option<String>,
 }
 
 /// Why a configuration file of ZooKeeper's client cannot be followed.
@@ -43,8 +47,8 @@ impl ZookeeperSecurity {
     /// Reads a configuration file of ZooKeeper's Java client. With `zookeeper.client.secure=true` connections use TLS,
     /// trust the certificates in `zookeeper.ssl.trustStore.location`, and show the one in
     /// `zookeeper.ssl.keyStore.location`, a file with a certificate and its key; both files are PEM. `auth.digest`
-    /// is the `USER:PASSWORD` to authenticate with, who is then the only one to whom new rows belong. Other keys have
-    /// no effect.
+    /// is the `USER:PASSWORD` to authenticate with, who is then the only one to whom new rows belong. `ledgers.acl`
+    /// is the ACL of new nodes in BookKeeper's tree, such as `sasl:bookie:cdrwa`. Other keys have no effect.
     ///
     /// # Errors
     /// [`SecurityError`] when a file cannot be read or used.
@@ -52,8 +56,9 @@ impl ZookeeperSecurity {
         let text = read(file)?;
         let value = |name| property(&text, name);
         let login = value("auth.digest").map(str::to_owned);
+        let ledgers_acl = value("ledgers.acl").map(str::to_owned);
         if value("zookeeper.client.secure") != Some("true") {
-            return Ok(Self { tls: None, login });
+            return Ok(Self { tls: None, login, ledgers_acl });
         }
         let trusted = value("zookeeper.ssl.trustStore.location");
         let trusted = trusted.ok_or_else(|| SecurityError::NobodyTrusted { file: file.to_owned() })?;
@@ -64,21 +69,13 @@ impl ZookeeperSecurity {
             let own = read(Path::new(own))?;
             tls = tls.with_pem_identity(&own, &own).map_err(refused)?;
         }
-        Ok(Self { tls: Some(tls), login })
+        Ok(Self { tls: Some(tls), login, ledgers_acl })
     }
 }
 
 fn read(file: &Path) -> Result<String, SecurityError> {
     let bytes = std::fs::read(file).map_err(|cause| SecurityError::File { file: file.to_owned(), cause })?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
-}
-
-/// The last value given to `name` in a file of Java properties.
-fn property<'a>(text: &'a str, name: &str) -> Option<&'a str> {
-    let lines = text.lines().map(str::trim).filter(|line| !line.starts_with(['#', '!']));
-    let values = lines.filter_map(|line| line.split_once(['=', ':']));
-    let mut given = values.filter(|(key, _)| key.trim() == name).map(|(_, value)| value.trim());
-    given.next_back().filter(|value| !value.is_empty())
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use super::connect::{Servers, ZookeeperOptions};
 use super::link::Link;
 use super::watch;
-use crate::{Expect, MetadataStore, PutOptions, Record, Result, SessionEvents, Watch, Written, path};
+use crate::{Expect, MetadataStore, Pages, PutOptions, Record, Result, SessionEvents, Watch, Written, path};
 
 /// A handle of a store that lies on ZooKeeper 3.6 or later: one session, whose end is told before the servers can think
 /// it over.
@@ -27,7 +27,11 @@ impl ZookeeperStore {
     ///
     /// Fails with [`Error::Unavailable`](crate::Error::Unavailable) if none can be reached within the session's time.
     pub async fn connect(address: &str, options: &ZookeeperOptions) -> Result<Self> {
-        Ok(Self { link: Link::open(Servers::new(address, options.clone())).await? })
+        Self::open(address, options, None).await
+    }
+
+    pub(crate) async fn open(address: &str, options: &ZookeeperOptions, ledger_tree: Option<&str>) -> Result<Self> {
+        Ok(Self { link: Link::open(Servers::new(address, options.clone()), ledger_tree).await? })
     }
 
     /// Ends this handle's session, as the servers do when they have not heard of it for too long: its ephemeral rows
@@ -99,6 +103,22 @@ impl MetadataStore for ZookeeperStore {
             path::validate(path)?;
             self.link.scan(path, after, limit).await
         })
+    }
+
+    fn children<'a>(&'a self, path: &'a str) -> BoxFuture<'a, Result<Vec<String>>> {
+        self.children_page(path, None, usize::MAX)
+    }
+
+    fn scan_pages<'a>(&'a self, path: &'a str, page_size: usize) -> Pages<'a> {
+        Box::pin(futures::stream::try_unfold(None, move |levels| async move {
+            path::validate(path)?;
+            let mut levels = match levels {
+                Some(levels) => levels,
+                None => vec![self.link.level(path, None).await?],
+            };
+            let page = self.link.resume_scan(&mut levels, None, page_size.max(1)).await?;
+            Ok((!page.is_empty()).then_some((page, Some(levels))))
+        }))
     }
 
     fn watch<'a>(&'a self, path: &'a str) -> BoxFuture<'a, Result<Watch>> {

@@ -23,6 +23,7 @@ impl Link {
         if value.len() > MAX_VALUE_BYTES {
             return Err(Error::ValueTooLarge { path: path.to_owned(), size: value.len() });
         }
+        node::check_request_size(path, &value)?;
         self.check(path)?;
         if options.sequential {
             return self.put_numbered(path, &value, options.ephemeral).await;

@@ -15,9 +15,13 @@ use crate::cluster::{Cluster, put, put_if, soon, value};
 use crate::failures::{Follower, Scene, nothing_is_lost_while};
 
 /// Has etcd do what its clients do not ask for.
-async fn post(port: u16, method: &str, body: &str) {
+pub(crate) async fn post(port: u16, method: &str, body: &str) -> String {
+    post_with(port, method, "", body).await
+}
+
+pub(crate) async fn post_with(port: u16, method: &str, headers: &str, body: &str) -> String {
     let request = format!(
-        "POST /v3/{method} HTTP/1.1\r\nHost: etcd\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+        "POST /v3/{method} HTTP/1.1\r\nHost: etcd\r\n{headers}Connection: close\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     );
     let mut connection = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
@@ -25,6 +29,7 @@ async fn post(port: u16, method: &str, body: &str) {
     let mut answer = String::new();
     connection.read_to_string(&mut answer).await.unwrap();
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    answer
 }
 
 #[tokio::test]

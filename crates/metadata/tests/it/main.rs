@@ -5,6 +5,7 @@
 mod cluster;
 mod conformance;
 mod crash;
+mod deployment;
 mod embedded;
 mod etcd;
 mod failures;

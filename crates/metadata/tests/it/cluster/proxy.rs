@@ -26,6 +26,7 @@ pub(crate) struct Proxy {
     pub(crate) port: u16,
     network: watch::Sender<Network>,
     connections: Arc<AtomicUsize>,
+    bytes: Arc<AtomicUsize>,
 }
 
 impl Proxy {
@@ -35,6 +36,8 @@ impl Proxy {
         let (network, state) = watch::channel(Network::Open);
         let connections = Arc::new(AtomicUsize::new(0));
         let count = Arc::clone(&connections);
+        let bytes = Arc::new(AtomicUsize::new(0));
+        let total = Arc::clone(&bytes);
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 count.fetch_add(1, Ordering::SeqCst);
@@ -42,16 +45,24 @@ impl Proxy {
                     continue;
                 }
                 let Ok(server) = TcpStream::connect(("127.0.0.1", server)).await else { continue };
+                let _ = (client.set_nodelay(true), server.set_nodelay(true));
                 let (from_client, to_client) = client.into_split();
                 let (from_server, to_server) = server.into_split();
-                let up = carry(from_client, to_server, state.clone(), |network| network != Network::Silent);
-                let down = carry(from_server, to_client, state.clone(), |network| network == Network::Open);
+                let up =
+                    carry(from_client, to_server, state.clone(), total.clone(), |network| network != Network::Silent);
+                let down =
+                    carry(from_server, to_client, state.clone(), total.clone(), |network| network == Network::Open);
                 tokio::spawn(async move {
                     tokio::select! { () = up => {}, () = down => {} }
                 });
             }
         });
-        Self { port, network, connections }
+        Self { port, network, connections, bytes }
+    }
+
+    /// Returns the bytes transferred in both directions since the last call.
+    pub(crate) fn take_bytes(&self) -> usize {
+        self.bytes.swap(0, Ordering::SeqCst)
     }
 
     /// How many connections there were.
@@ -69,6 +80,7 @@ async fn carry(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
     mut state: watch::Receiver<Network>,
+    bytes: Arc<AtomicUsize>,
     arrives: fn(Network) -> bool,
 ) {
     let mut cut = state.clone();
@@ -76,6 +88,7 @@ async fn carry(
         let mut buffer = vec![0; 65_536];
         loop {
             let Ok(read @ 1..) = from.read(&mut buffer).await else { return };
+            bytes.fetch_add(read, Ordering::SeqCst);
             let network = *state.borrow_and_update();
             if arrives(network) && to.write_all(&buffer[..read]).await.is_err() {
                 return;

@@ -1,5 +1,6 @@
 //! Children, scans and trees.
 
+use futures::TryStreamExt;
 use plerion_metadata::{Expect, delete_tree};
 
 use crate::cluster::{Cluster, put};
@@ -45,6 +46,9 @@ pub(crate) async fn pages_have_no_gaps(cluster: &Cluster) {
             names.extend(page);
         }
         assert_eq!(rows, expected);
+        let pages: Vec<_> = store.scan_pages("/p", limit).try_collect().await.unwrap();
+        assert!(pages.iter().all(|page| (1..=limit).contains(&page.len())));
+        assert!(pages.iter().flatten().map(|(path, _)| path).eq(&expected));
         assert_eq!(names, (0..25).map(|at| format!("{at:02}")).collect::<Vec<_>>());
     }
     let rest = store.scan("/p", Some("/p/21/vanished"), 10).await.unwrap();
