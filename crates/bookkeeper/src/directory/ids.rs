@@ -9,7 +9,7 @@ use bytes::Bytes;
 use plerion_ledger::LedgerId;
 use plerion_metadata::{self as metadata, Expect, PutOptions};
 
-use super::{Directory, DirectoryError};
+use super::{Directory, DirectoryError, ledger_of, path};
 
 const LARGEST_SHORT: u64 = 0x7fff_fffe;
 const LARGEST_HIGH: u64 = 0x7fff_ffff;
@@ -45,6 +45,40 @@ impl Directory {
             }
             self.put_if_absent(&high_path(&long, high + 1)).await?;
         }
+    }
+
+    /// Makes new ledger IDs greater than all existing ones, and returns whether that took a repair.
+    ///
+    /// The ID counter is a node's version, which a key-by-key copy of the tree resets. The repair opens the next range of
+    /// 64-bit IDs, as every BookKeeper client does when a range is exhausted.
+    ///
+    /// # Errors
+    /// [`DirectoryError`] when the metadata store fails.
+    pub async fn repair_id_counter(&self) -> Result<bool, DirectoryError> {
+        let Some(newest) = self.newest_ledger().await? else { return Ok(false) };
+        if self.next_id().await? > newest {
+            return Ok(false);
+        }
+        let long = self.at("idgen-long");
+        self.put_if_absent(&long).await?;
+        self.put_if_absent(&high_path(&long, (newest.0 >> 32) + 1)).await?;
+        self.has_short_ids.store(false, Ordering::Relaxed);
+        Ok(true)
+    }
+
+    async fn newest_ledger(&self) -> Result<Option<LedgerId>, DirectoryError> {
+        let mut pending = self.store.children(&self.root).await?;
+        pending.retain(|name| path::is_top_level(name));
+        // Three-digit levels hold the 64-bit IDs.
+        pending.sort_by_key(String::len);
+        while let Some(level) = pending.pop() {
+            if let Some(ledger) = ledger_of(&level) {
+                return Ok(Some(ledger));
+            }
+            let children = self.store.children(&self.at(&level)).await?;
+            pending.extend(children.into_iter().map(|name| format!("{level}/{name}")));
+        }
+        Ok(None)
     }
 
     async fn high_half(&self, long: &str) -> Result<Option<u64>, DirectoryError> {

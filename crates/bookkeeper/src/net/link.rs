@@ -113,6 +113,11 @@ impl Link {
         Ok(())
     }
 
+    /// Returns whether the link is down because the latest connection attempt failed.
+    pub(super) fn is_unreachable(&self) -> bool {
+        self.state.get() == State::Idle && self.failures.get() > 0
+    }
+
     fn answer(&self, waiter: Waiter, reply: Reply, now: Duration) {
         let operation = if waiter.token.purpose == Purpose::Store { &self.metrics.adds } else { &self.metrics.reads };
         let went_well = !matches!(reply, Reply::Failed(failure) if !failure.is_negative());

@@ -62,6 +62,12 @@ impl Connections {
         links
     }
 
+    /// Returns whether the latest attempt to connect to a bookie for writing failed.
+    pub(crate) fn is_unreachable(&self, bookie: &BookieId) -> bool {
+        let links = self.links(bookie);
+        links.adds.is_unreachable() || links.long_adds.is_unreachable()
+    }
+
     /// Asks a bookie. Whoever waits is told once.
     pub(crate) fn call(
         &self,

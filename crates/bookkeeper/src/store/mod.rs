@@ -2,6 +2,7 @@
 //!
 //! Each shard has its own connections and machines; they share the metadata store.
 
+mod entry_limit;
 mod follow;
 mod preamble;
 mod read;
@@ -26,10 +27,19 @@ use crate::metrics::Metrics;
 use crate::net;
 use crate::placement::Quarantine;
 use crate::quorum::Quorum;
+use crate::wire::{MAX_FRAME, v2};
 
+use entry_limit::EntryLimit;
 use tail::Tail;
 
 pub use follow::Follower;
+
+/// The custom metadata key that holds the identity of a ledger's cluster. A store with this key in [`Config::custom`]
+/// never reads, recovers or deletes a ledger that has another value or none.
+pub const CLUSTER_KEY: &str = "plerion/cluster";
+
+/// Bytes left free in a frame, so that recovery can write an entry back in either protocol.
+const SPARE: usize = 128;
 
 /// What a store is made with.
 #[derive(Clone, Debug)]
@@ -82,6 +92,11 @@ impl Config {
             recovery_window: 32,
         }
     }
+
+    fn entry_limit(&self, max_frame: usize) -> Arc<EntryLimit> {
+        let max_body = |frame| v2::max_body(frame, self.digest.size()).saturating_sub(SPARE);
+        Arc::new(EntryLimit::new(max_body(max_frame.min(self.connections.max_frame)), max_body(MAX_FRAME)))
+    }
 }
 
 /// A store of ledgers on the bookies of a cluster.
@@ -91,6 +106,7 @@ pub struct BookKeeperStore {
     clock: SharedClock,
     metrics: Arc<Metrics>,
     tails: Arc<tail::Budget>,
+    entry_limit: Arc<EntryLimit>,
 }
 
 impl BookKeeperStore {
@@ -106,7 +122,14 @@ impl BookKeeperStore {
         let directory = Directory::new(metadata, &config.root);
         directory.check_layout().await?;
         let tails = tail::Budget::new(config.tail_bytes);
-        Ok(Self { directory, config, clock, metrics: Arc::default(), tails })
+        let entry_limit = config.entry_limit(usize::MAX);
+        Ok(Self { directory, config, clock, metrics: Arc::default(), tails, entry_limit })
+    }
+
+    /// Limits new entries to what fits the bookies' `nettyMaxFrameSizeBytes`. Longer entries remain readable.
+    #[must_use]
+    pub fn with_bookie_frame_limit(self, bytes: usize) -> Self {
+        Self { entry_limit: self.config.entry_limit(bytes), ..self }
     }
 
     /// The store as seen from the calling shard. Must be called within a [`tokio::task::LocalSet`].
@@ -117,7 +140,8 @@ impl BookKeeperStore {
     fn start(&self) -> Rc<shard::Shard> {
         let tail = Tail::new(Arc::clone(&self.tails));
         let metrics = Arc::clone(&self.metrics);
-        shard::Shard::start(self.directory.clone(), self.config.clone(), self.clock.clone(), metrics, tail)
+        let entry_limit = Arc::clone(&self.entry_limit);
+        shard::Shard::start(self.directory.clone(), self.config.clone(), self.clock.clone(), metrics, tail, entry_limit)
     }
 
     /// Reads a ledger from entry `first` on, while somebody else may be writing it. Must be called within a

@@ -55,6 +55,9 @@ pub(super) async fn read_with(
 pub(super) async fn look_up(shard: &Shard, ledger: LedgerId) -> Result<Arc<LedgerMetadata>, ReadError> {
     shard.forget(ledger);
     match shard.directory.get(ledger).await {
+        Ok(Some(found)) if shard.is_foreign(&found.metadata) => {
+            Err(ReadError::Io { ledger, cause: Arc::from("the ledger belongs to another cluster") })
+        }
         Ok(Some(found)) if found.metadata.password != shard.config.password => {
             let cause = "the ledger password does not match managedLedgerPassword";
             Err(ReadError::Io { ledger, cause: Arc::from(cause) })

@@ -21,6 +21,9 @@ pub(super) fn end_of(metadata: &LedgerMetadata) -> Closed {
 }
 
 pub(super) async fn recover(shard: Rc<Shard>, ledger: LedgerId, epoch: Epoch) -> Result<Closed, Error> {
+    if shard.is_foreign_ledger(ledger).await? {
+        return Err(Error::Unavailable(Arc::from(format!("ledger {ledger} belongs to another cluster"))));
+    }
     let config = recovery::Config {
         ledger,
         password: shard.config.password.clone(),

@@ -16,9 +16,10 @@ use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use rustc_hash::FxHashMap;
 
-use super::Config;
+use super::entry_limit::EntryLimit;
 use super::runner::Runner;
 use super::tail::Tail;
+use super::{CLUSTER_KEY, Config};
 use crate::directory::{Bookies, Directory, DirectoryError};
 use crate::ledger_metadata::LedgerMetadata;
 use crate::metrics::{Metrics, Operation};
@@ -26,7 +27,6 @@ use crate::net::Connections;
 use crate::placement::Pool;
 use crate::protocol::writer::Writer;
 use crate::unique;
-use crate::wire::v2;
 
 /// Closed ledgers whose metadata a shard keeps.
 const MAX_KNOWN: usize = 4_096;
@@ -34,8 +34,6 @@ const MAX_KNOWN: usize = 4_096;
 const LOOK_AT_ONCE: usize = 64;
 /// The custom key by which ledgers of stores of this kind are known.
 pub(super) const MADE_BY_KEY: &str = "plerion/made-by";
-/// Bytes left free in a frame, so that whoever recovers a ledger can write an entry back in either protocol.
-const SPARE: usize = 128;
 /// How long to wait before asking for the bookies again after the metadata store failed.
 const RETRY: Duration = Duration::from_millis(200);
 
@@ -47,6 +45,7 @@ pub(super) struct Shard {
     pub(super) connections: Connections,
     pub(super) pool: RefCell<Pool>,
     pub(super) tail: RefCell<Tail>,
+    pub(super) entry_limit: Arc<EntryLimit>,
     /// The ledgers that are written here.
     pub(super) writers: RefCell<FxHashMap<LedgerId, Weak<Runner<Writer>>>>,
     /// Whether bookies hung up on being asked for many entries, as old ones do.
@@ -62,6 +61,7 @@ impl Shard {
         clock: SharedClock,
         metrics: Arc<Metrics>,
         tail: Tail,
+        entry_limit: Arc<EntryLimit>,
     ) -> Rc<Self> {
         let shard = Rc::new(Self {
             connections: Connections::new(config.connections.clone(), clock.clone(), Arc::clone(&metrics)),
@@ -74,6 +74,7 @@ impl Shard {
             config,
             clock,
             metrics,
+            entry_limit,
         });
         tokio::task::spawn_local(follow_bookies(Rc::downgrade(&shard)));
         shard
@@ -88,7 +89,7 @@ impl Shard {
 
     /// The longest body that fits a frame, in bytes.
     pub(super) fn longest_entry(&self) -> usize {
-        v2::max_body(self.config.connections.max_frame, self.config.digest.size()).saturating_sub(SPARE)
+        self.entry_limit.current(|| self.clock.monotonic())
     }
 
     /// Sees to it that bookies can be found whose names are no addresses, also right after the start.
@@ -141,6 +142,24 @@ impl Shard {
     fn is_own(&self, metadata: &LedgerMetadata) -> bool {
         let same = |(key, value): &(String, Bytes)| metadata.custom(key) == Some(value);
         metadata.custom(MADE_BY_KEY).is_some() && self.config.custom.iter().all(same)
+    }
+
+    fn cluster(&self) -> Option<&Bytes> {
+        self.config.custom.iter().find(|(key, _)| key == CLUSTER_KEY).map(|(_, identity)| identity)
+    }
+
+    /// Returns whether a ledger belongs to another cluster than this store's.
+    pub(super) fn is_foreign(&self, metadata: &LedgerMetadata) -> bool {
+        self.cluster().is_some_and(|identity| metadata.custom(CLUSTER_KEY) != Some(identity))
+    }
+
+    /// Like [`is_foreign`](Self::is_foreign), fetching the metadata unless it was checked before.
+    pub(super) async fn is_foreign_ledger(&self, ledger: LedgerId) -> Result<bool, Error> {
+        if self.cluster().is_none() || self.known(ledger).is_some() {
+            return Ok(false);
+        }
+        let found = self.directory.get(ledger).await.map_err(|error| store_error(&error))?;
+        Ok(found.is_some_and(|found| self.is_foreign(&found.metadata)))
     }
 
     /// The writer of a ledger that is written here.
@@ -251,6 +270,11 @@ impl LedgerStore for Client {
     fn delete(&self, ledger: LedgerId) -> LocalBoxFuture<'static, Result<(), Error>> {
         let shard = Rc::clone(&self.0);
         async move {
+            if shard.is_foreign_ledger(ledger).await? {
+                // This cluster has no such ledger, which is the state that the caller asked for.
+                tracing::warn!(event = "foreign_ledger_kept", %ledger, "not deleting a ledger of another cluster");
+                return Ok(());
+            }
             shard.forget(ledger);
             let delete = shard.timed(|metrics| &metrics.deletes, shard.directory.delete(ledger)).await;
             delete.map_err(|error| store_error(&error))

@@ -21,6 +21,7 @@ use super::shard::{MADE_BY_KEY, Shard, store_error};
 use crate::digest::{Digester, MasterKey};
 use crate::entry::HEADER;
 use crate::ledger_metadata::LedgerMetadata;
+use crate::protocol::Failure;
 use crate::protocol::defects::Defects;
 use crate::protocol::recovery::EPOCH_KEY;
 use crate::protocol::writer::{self, Writer as Machine};
@@ -70,6 +71,9 @@ impl Told {
                 self.advance();
                 let unacknowledged = std::mem::take(&mut *self.bodies.borrow_mut());
                 unacknowledged.iter().for_each(|_| self.shard.metrics.adds.fail());
+                if let Some(longest) = unacknowledged.iter().map(|(body, _)| body.len()).max() {
+                    self.check_frame_limit(&error, longest);
+                }
                 let me = Rc::clone(self);
                 tokio::task::spawn_local(async move { me.failed(error).await });
             }
@@ -86,6 +90,7 @@ impl Told {
                 let entry = self.acknowledged.get();
                 if let Some((body, began)) = bodies.pop_front() {
                     self.shard.metrics.adds.done.record(now.saturating_sub(began), now);
+                    self.shard.entry_limit.accepted(body.len());
                     tail.push(self.ledger, entry, body);
                 }
                 self.acknowledged.set(entry + 1);
@@ -94,6 +99,26 @@ impl Told {
         self.note_changes();
         if !self.abandoned.get() {
             self.sink.advanced(last);
+        }
+    }
+
+    /// Blames the longest pending entry if the ledger failed because reachable bookies closed their connections.
+    fn check_frame_limit(&self, error: &writer::Error, entry_bytes: usize) {
+        let Some(writer) = self.shard.writer(self.ledger) else { return };
+        let ran_out = matches!(error, writer::Error::NotEnoughBookies { .. } | writer::Error::TooManyChanges(_));
+        let machine = writer.machine.borrow();
+        if ran_out
+            && machine.last_failure() == Failure::Disconnected
+            && !machine.ensemble().iter().any(|bookie| self.shard.connections.is_unreachable(bookie))
+            && let Some(limit_bytes) = self.shard.entry_limit.rejected(entry_bytes, self.shard.clock.monotonic())
+        {
+            tracing::error!(
+                event = "bookie_frame_limit",
+                entry_bytes,
+                limit_bytes,
+                "bookies close the connection on a long entry; rejecting such entries for now. Raise \
+                 nettyMaxFrameSizeBytes on the bookies, or set it to their value on the brokers"
+            );
         }
     }
 
@@ -175,7 +200,7 @@ pub(super) async fn create(
             ledger,
             digester: Digester::new(config.digest, &config.password),
             key: MasterKey::of(&config.password),
-            max_body: shard.longest_entry(),
+            max_body: shard.entry_limit.configured(),
             max_changes: config.max_ensemble_changes,
             max_pending_entries: config.max_pending_entries,
             max_pending_bytes: config.max_pending_bytes,

@@ -198,6 +198,11 @@ impl Writer {
         &self.ensemble
     }
 
+    /// Returns the most recent failure of any ensemble member.
+    pub(crate) fn last_failure(&self) -> Failure {
+        self.why
+    }
+
     /// The metadata as the writer last left it.
     pub fn stored(&self) -> &Versioned {
         &self.stored

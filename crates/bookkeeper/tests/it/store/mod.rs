@@ -3,6 +3,7 @@
 mod errors;
 mod failing;
 mod fake;
+mod guards;
 mod preamble;
 mod reading;
 
