@@ -5,10 +5,14 @@
 //! everybody else and still run: it was stopped, or cut off, and goes on where it was. Therefore such a ledger is looked at three
 //! times: then it is suspected, then fenced, and only then deleted. Whoever names it after all cannot store anything in it, and
 //! finds that out as every owner does who has a successor.
+//!
+//! Every record below the two roots of [`Rows`] counts, whichever component wrote it. A component therefore protects its ledgers
+//! by keeping its records there. It need not register or even run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use futures::TryStreamExt;
 use plerion_ledger::{Epoch, LedgerId, LedgerStore};
 use plerion_metadata::MetadataStore;
 
@@ -60,6 +64,21 @@ impl Orphans {
         living: &BTreeSet<Epoch>,
         pause: impl AsyncFn(),
     ) -> Result<Vec<LedgerId>, Error> {
+        self.collect(store, rows, living, pause, |_| true).await
+    }
+
+    /// Like [`look`](Self::look), but fences and deletes only the suspects for which `is_due` returns true.
+    ///
+    /// # Errors
+    /// As for [`look`](Self::look).
+    pub async fn collect(
+        &mut self,
+        store: &dyn LedgerStore,
+        rows: Rows<'_>,
+        living: &BTreeSet<Epoch>,
+        pause: impl AsyncFn(),
+        is_due: impl Fn(LedgerId) -> bool,
+    ) -> Result<Vec<LedgerId>, Error> {
         // Before the rows are read: what is made meanwhile is not looked at.
         let mut unnamed: BTreeSet<LedgerId> = store.list().await?.into_iter().collect();
         self.foreign.retain(|ledger| unnamed.remove(ledger));
@@ -73,6 +92,10 @@ impl Orphans {
 
         let mut deleted = Vec::new();
         for (ledger, suspect) in std::mem::take(&mut self.suspected) {
+            if !is_due(ledger) {
+                self.suspected.insert(ledger, suspect);
+                continue;
+            }
             if suspect.is_fenced {
                 store.delete(ledger).await?;
                 deleted.push(ledger);
@@ -91,6 +114,11 @@ impl Orphans {
         Ok(deleted)
     }
 
+    /// Returns the ledgers that were unreferenced in the latest scan and still exist.
+    pub fn suspects(&self) -> impl Iterator<Item = LedgerId> {
+        self.suspected.keys().copied()
+    }
+
     /// Whether there is nothing to look at again.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -98,59 +126,91 @@ impl Orphans {
     }
 }
 
+/// The ledgers that one record references.
+struct References {
+    owner: Epoch,
+    /// Ledgers that hold data and must exist.
+    required: Vec<LedgerId>,
+    /// Ledgers that are being deleted, or are reserved for a move.
+    transient: Vec<LedgerId>,
+}
+
+impl From<BundleRow> for References {
+    fn from(row: BundleRow) -> Self {
+        Self { owner: row.owner, required: row.ledgers, transient: row.doomed.into_iter().chain(row.next).collect() }
+    }
+}
+
+impl From<TopicRow> for References {
+    fn from(row: TopicRow) -> Self {
+        let mut required: Vec<_> = row.ledgers.iter().map(|ledger| ledger.id).collect();
+        required.extend(row.compacted.map(|compacted| compacted.ledger));
+        if let State::Ledger(id) = row.checkpoint.state {
+            required.push(id);
+        }
+        Self { owner: row.owner, required, transient: row.doomed.into_iter().chain(row.next).collect() }
+    }
+}
+
 impl Rows<'_> {
-    /// Takes the ledgers that a row names out of `ledgers`. Whether there is a row.
-    async fn strike_out(&self, ledgers: &mut BTreeSet<LedgerId>, pause: &impl AsyncFn()) -> Result<bool, Error> {
-        let mut rows = 0;
-        self.each::<BundleRow>(self.bundles, pause, |row| {
-            rows += 1;
-            row.ledgers.iter().chain(&row.doomed).chain(&row.next).for_each(|id| {
-                ledgers.remove(id);
-            });
-        })
-        .await?;
-        self.each::<TopicRow>(self.topics, pause, |row| {
-            rows += 1;
-            row.ledgers.iter().map(|ledger| &ledger.id).chain(&row.doomed).chain(&row.next).for_each(|id| {
-                ledgers.remove(id);
-            });
-            if let State::Ledger(id) = row.checkpoint.state {
-                ledgers.remove(&id);
+    /// Returns the ledgers that must exist according to the records, and the highest epoch of any record's owner. Corrupt
+    /// records are skipped, so the result is no basis for deleting anything.
+    ///
+    /// # Errors
+    /// [`Error::Metadata`] when the store fails.
+    pub async fn required_ledgers(&self) -> Result<(BTreeSet<LedgerId>, Epoch), Error> {
+        let (mut ledgers, mut newest) = (BTreeSet::new(), Epoch(0));
+        let visit = |record: Result<References, Error>| {
+            if let Ok(References { owner, required, .. }) = record {
+                ledgers.extend(required);
+                newest = newest.max(owner);
             }
-            if let Some(compacted) = row.compacted {
-                ledgers.remove(&compacted.ledger);
-            }
-        })
-        .await?;
-        Ok(rows > 0)
+            Ok(())
+        };
+        self.visit_all(&async || {}, visit).await?;
+        Ok((ledgers, newest))
     }
 
-    /// Reads every row below `root`.
-    async fn each<T: Stored>(
+    /// Removes every referenced ledger from `ledgers`, and returns whether there is any record.
+    async fn strike_out(&self, ledgers: &mut BTreeSet<LedgerId>, pause: &impl AsyncFn()) -> Result<bool, Error> {
+        let mut has_records = false;
+        let visit = |record: Result<References, Error>| {
+            let References { required, transient, .. } = record?;
+            for ledger in required.iter().chain(&transient) {
+                ledgers.remove(ledger);
+            }
+            has_records = true;
+            Ok(())
+        };
+        self.visit_all(pause, visit).await?;
+        Ok(has_records)
+    }
+
+    async fn visit_all(
+        &self,
+        pause: &impl AsyncFn(),
+        mut visit: impl FnMut(Result<References, Error>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        self.visit_below::<BundleRow>(self.bundles, pause, &mut visit).await?;
+        self.visit_below::<TopicRow>(self.topics, pause, &mut visit).await
+    }
+
+    async fn visit_below<T: Stored + Into<References>>(
         &self,
         root: &str,
         pause: &impl AsyncFn(),
-        mut visit: impl FnMut(&T),
+        mut visit: impl FnMut(Result<References, Error>) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let mut after: Option<String> = None;
-        loop {
-            let page = self.metadata.scan(root, after.as_deref(), PAGE).await?;
-            let read = page.len();
-            for (path, record) in page {
-                // Rows without a value only hold the rows below them.
-                if !record.value.is_empty() {
-                    let row = T::decode(record.value);
-                    visit(&row.map_err(|why| Error::Corrupt {
-                        path: Arc::from(&*path),
-                        why: Arc::from(format!("the row: {why}")),
-                    })?);
-                }
-                after = Some(path);
-            }
-            if read < PAGE {
-                return Ok(());
+        let mut pages = self.metadata.scan_pages(root, PAGE);
+        while let Some(page) = pages.try_next().await? {
+            // Empty records are only the parents of others.
+            for (path, record) in page.into_iter().filter(|(_, record)| !record.value.is_empty()) {
+                let corrupt =
+                    |why| Error::Corrupt { path: Arc::from(path), why: Arc::from(format!("the record: {why}")) };
+                visit(T::decode(record.value).map(Into::into).map_err(corrupt))?;
             }
             pause().await;
         }
+        Ok(())
     }
 }
