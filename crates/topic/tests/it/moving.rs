@@ -17,6 +17,7 @@ use crate::recorder::Said;
 use crate::world::{Life, World, consumer, on_shard, producer, settle};
 
 mod crashes;
+mod races;
 mod relay;
 mod split;
 

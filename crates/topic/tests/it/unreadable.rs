@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use plerion_ledger::LedgerId;
+use plerion_managed_log::Retention;
 use plerion_subscription::Position;
 use plerion_subscription::dispatcher::Kind;
 use plerion_topic::CompactionStatus;
@@ -94,5 +95,20 @@ fn deduplication_does_not_start_from_an_incomplete_replay() {
         publish(&world, &topic, 0..3).await;
         corrupt(&world, topic.last_position().unwrap());
         assert!(topic.set_deduplication(true).await.is_err());
+    });
+}
+
+#[test]
+fn nothing_is_deleted_while_policies_are_unknown() {
+    on_shard(async {
+        let world = World::new().await;
+        let topic = world.open().await;
+        publish(&world, &topic, 0..10).await;
+        topic.invalidate_overrides();
+        topic.trim(Retention::NONE).await.unwrap();
+        assert_eq!((topic.log().unwrap().stats().entries, topic.idle()), (10, None));
+        topic.set_overrides(Default::default());
+        topic.trim(Retention::NONE).await.unwrap();
+        assert_eq!(topic.log().unwrap().stats().entries, 3);
     });
 }
