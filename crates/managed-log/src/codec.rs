@@ -70,7 +70,7 @@ impl Take {
 
     pub(crate) fn slice(&mut self, len: usize) -> Result<Bytes, Malformed> {
         if len > self.0.len() {
-            return Err("it ends too early");
+            return Err("unexpected end of data");
         }
         Ok(self.0.split_to(len))
     }
@@ -120,7 +120,7 @@ impl Take {
         match self.byte()? {
             0 => Ok(None),
             1 => value(self).map(Some),
-            _ => Err("an optional value is neither there nor not"),
+            _ => Err("invalid tag for an optional value"),
         }
     }
 
@@ -163,14 +163,14 @@ pub(crate) fn finish(mut bytes: BytesMut) -> Bytes {
 /// Checks checksum and version of a sealed value and gives its body.
 pub(crate) fn open(version: u8, mut bytes: Bytes) -> Result<Take, Malformed> {
     let Some(end) = bytes.len().checked_sub(4).filter(|&end| end > 0) else {
-        return Err("it is too short");
+        return Err("record is truncated");
     };
     let stored = bytes.split_off(end);
     if crc32c::crc32c(&bytes).to_le_bytes() != stored[..] {
-        return Err("its checksum does not match");
+        return Err("checksum does not match");
     }
     if bytes[0] != version {
-        return Err("its format is not known to this release; use the one that wrote it or a later one");
+        return Err("unsupported format version; use the release that wrote it or a later one");
     }
     Ok(Take::new(bytes.slice(1..)))
 }

@@ -46,10 +46,11 @@ impl Compacted {
 
     /// Decodes the index of the ledger that `info` describes.
     pub(crate) fn decode(path: &Arc<str>, info: CompactedInfo, bytes: Bytes) -> Result<Self, Error> {
-        let corrupt = |why| Error::Corrupt { path: Arc::clone(path), why: Arc::from(format!("the compaction: {why}")) };
+        let corrupt =
+            |why| Error::Corrupt { path: Arc::clone(path), why: Arc::from(format!("compaction index: {why}")) };
         let places = Places::decode(bytes).map_err(corrupt)?;
         if places.len() != info.entries {
-            return Err(corrupt("its entries are not as many as their places"));
+            return Err(corrupt("entry count does not match the metadata"));
         }
         Ok(Self { info, places })
     }
@@ -121,9 +122,9 @@ impl Places {
         let mut places = Self::default();
         for (ledger, entries) in runs {
             let before = places.len();
-            let entries = RoaringTreemap::deserialize_from(&*entries).map_err(|_| "a set of entries is malformed")?;
+            let entries = RoaringTreemap::deserialize_from(&*entries).map_err(|_| "malformed entry bitmap")?;
             if places.0.last().is_some_and(|run| run.ledger >= ledger) {
-                return Err("its ledgers are out of order");
+                return Err("ledgers are out of order");
             }
             places.0.push(Run { ledger, before, entries });
         }

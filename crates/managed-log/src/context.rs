@@ -53,7 +53,7 @@ impl Context {
             Err(_) => self.store.delete(ledger).await,
         };
         if let Err(error) = lost {
-            tracing::warn!(%ledger, %error, "a ledger that nothing refers to could not be deleted");
+            tracing::warn!(%ledger, %error, "failed to delete an unreferenced ledger; leaving it orphaned");
         }
     }
 }

@@ -9,7 +9,7 @@ use plerion_subscription::Position;
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
     /// There is no such topic, and it was not to be created.
-    #[error("there is no log at {path}")]
+    #[error("log {path} does not exist")]
     NoLog {
         /// The path of its row.
         path: Arc<str>,
@@ -23,7 +23,7 @@ pub enum Error {
         cursor: String,
     },
     /// The topic has a durable cursor of that name.
-    #[error("log {path} has a cursor {cursor:?} already")]
+    #[error("cursor {cursor:?} already exists in log {path}")]
     CursorExists {
         /// The path of the topic's row.
         path: Arc<str>,
@@ -31,13 +31,13 @@ pub enum Error {
         cursor: String,
     },
     /// Somebody else has written the row: this handle is of no more use, whoever owns the topic opens it anew.
-    #[error("row {path} was changed by another owner")]
+    #[error("metadata record {path} was changed by another owner")]
     Fenced {
         /// The path of the row.
         path: Arc<str>,
     },
     /// The row belongs to a later owner.
-    #[error("row {path} is owned by epoch {stored:?}, this owner's epoch is {own:?}")]
+    #[error("metadata record {path} is owned by epoch {stored:?}, this owner's epoch is {own:?}")]
     StaleOwner {
         /// The path of the row.
         path: Arc<str>,
@@ -56,7 +56,7 @@ pub enum Error {
     },
     /// The ledger of the owner before does not end where that owner said: both have appended. Whoever opens the topic anew
     /// finds all of it, not in order.
-    #[error("ledger {ledger} of the owner before has {found} entries and not {said}")]
+    #[error("ledger {ledger} of the previous owner has {found} entries, expected {said}")]
     Diverged {
         /// The ledger.
         ledger: LedgerId,
@@ -66,7 +66,7 @@ pub enum Error {
         found: u64,
     },
     /// What another broker sent of a bundle cannot be understood.
-    #[error("what the owner sent of the bundle cannot be understood: {0}")]
+    #[error("malformed bundle transfer message: {0}")]
     Malformed(Arc<str>),
     /// The metadata store failed.
     #[error(transparent)]
@@ -84,7 +84,7 @@ pub enum Error {
     #[error("the state log of the bundle failed: {0}")]
     StateLog(Arc<Error>),
     /// The topic is being opened or is open already.
-    #[error("log {path} is open already")]
+    #[error("log {path} is already open")]
     AlreadyOpen {
         /// The path of its row.
         path: Arc<str>,
@@ -145,13 +145,13 @@ pub enum AppendRefused {
     Terminated(Position),
     /// The log failed, was fenced or closed, which its sink is told too, after what was under way is resolved; or the entry is
     /// too long.
-    #[error("log takes no appends: {0}")]
+    #[error("append rejected: {0}")]
     Failed(Error),
 }
 
 /// Why a read failed.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("entry {position} cannot be read: {cause}")]
+#[error("failed to read entry {position}: {cause}")]
 pub struct ReadFailure {
     /// The first entry that cannot be read.
     pub position: Position,

@@ -99,7 +99,7 @@ impl Change {
             1 => Ok(Self::Moved { cursor, delta: take.block()? }),
             2 => Ok(Self::Described { cursor, properties: take.map()? }),
             3 => Ok(Self::Deleted { cursor }),
-            _ => Err("a change is of an unknown kind"),
+            _ => Err("unknown state change type"),
         }
     }
 }

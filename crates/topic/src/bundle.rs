@@ -98,7 +98,7 @@ impl Bundle {
                 Err(_) if bundle.late.is_given_up() => context.ack_saves.done(&save, context.clock.monotonic()),
                 Err(error) => {
                     context.ack_saves.failed(&save);
-                    tracing::warn!(%error, "acknowledgements not saved");
+                    tracing::warn!(%error, "failed to persist acknowledgements; messages may be redelivered");
                 }
             }
         });

@@ -73,7 +73,7 @@ impl Topic {
     pub fn compact(self: &Rc<Self>) -> Result<(), Error> {
         self.check_serving()?;
         let Some(log) = self.log.clone() else {
-            return Err(Error::NotAllowed("a non-persistent topic keeps no messages to compact".into()));
+            return Err(Error::NotAllowed("Compaction is not supported on a non-persistent topic".into()));
         };
         if self.is_compacting() {
             return Err(Error::Compacting);
@@ -101,7 +101,7 @@ impl Topic {
                     (figures.status, figures.removed, figures.succeeded) = (CompactionStatus::Success, removed, now);
                 }
                 Err(error) => {
-                    tracing::warn!(topic = %topic.name(), %error, "not compacted");
+                    tracing::warn!(topic = %topic.name(), %error, "compaction failed");
                     (figures.status, figures.failed) = (CompactionStatus::Failed(error.to_string()), now);
                 }
             }

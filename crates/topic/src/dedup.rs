@@ -135,7 +135,7 @@ impl Topic {
         let mut recovery = match record.map(|record| Recovery::new(&record, now)).transpose() {
             Ok(recovery) => recovery.unwrap_or_else(|| Recovery::empty(now)),
             Err(error) => {
-                tracing::warn!(topic = %self.name(), %error, "deduplication is recovered from the whole log");
+                tracing::warn!(topic = %self.name(), %error, "corrupt deduplication snapshot; replaying the whole log");
                 Recovery::empty(now)
             }
         };
@@ -188,7 +188,7 @@ impl Topic {
         if let Some(log) = &self.log
             && let Err(error) = log.record_dedup(snapshot)
         {
-            tracing::warn!(topic = %self.name(), %error, "deduplication not recorded");
+            tracing::warn!(topic = %self.name(), %error, "failed to record deduplication snapshot");
         }
     }
 

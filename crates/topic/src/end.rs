@@ -102,8 +102,8 @@ impl Topic {
             self.context.producers.remove(producer.key);
         }
         if tokio::time::timeout(SETTLE, self.settled()).await.is_err() {
-            tracing::warn!(topic = %self.name(), "messages under way are left to their producers");
-            self.refuse_pending("the topic is being closed and its store does not answer");
+            tracing::warn!(topic = %self.name(), "timed out waiting for pending publishes; producers must resend");
+            self.refuse_pending("the topic is closing and its storage is not responding");
         }
         self.detach_producers(&Error::NotServing(self.name().to_string()));
         self.subscriptions().iter().for_each(|subscription| subscription.disconnect_all(None));
@@ -206,7 +206,7 @@ impl Topic {
     pub async fn first_published_at(&self, at: u64) -> Result<Position, Error> {
         match &self.log {
             Some(log) => Ok(facts::first_published_at(log, at).await?),
-            None => Err(Error::NotAllowed("a non-persistent topic keeps no messages".into())),
+            None => Err(Error::NotAllowed("Non-persistent topics do not store messages".into())),
         }
     }
 
@@ -240,7 +240,7 @@ impl Topic {
         }
         for subscription in self.subscriptions().into_iter().filter(|subscription| subscription.durable) {
             if subscription.unused_for().is_some_and(|unused| unused >= time) {
-                tracing::info!(topic = %self.name(), subscription = %subscription.name, "unused subscription deleted");
+                tracing::info!(topic = %self.name(), subscription = %subscription.name, "deleting expired subscription");
                 subscription.delete().await?;
             } else {
                 subscription.note_unused().await?;

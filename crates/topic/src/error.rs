@@ -18,7 +18,7 @@ pub enum Error {
     #[error("Topic {0} is temporarily unavailable")]
     NotServing(String),
     /// It is served by another broker now.
-    #[error("Topic {topic} is served elsewhere")]
+    #[error("Topic {topic} has moved to another broker")]
     Moved {
         /// The topic.
         topic: String,
@@ -26,10 +26,10 @@ pub enum Error {
         to: Option<Arc<str>>,
     },
     /// It took too long to end: its store does not answer. What it was doing goes on without it.
-    #[error("Topic {0} is still being closed, its store does not answer")]
+    #[error("Timed out closing topic {0}: storage is not responding")]
     Stuck(String),
     /// Its log has failed; publishing works again once that is over.
-    #[error("Topic {topic} takes no messages at present: {why}")]
+    #[error("Topic {topic} is temporarily not accepting messages: {why}")]
     NotWritable {
         /// The topic.
         topic: String,

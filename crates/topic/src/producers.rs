@@ -259,7 +259,7 @@ impl Topic {
                 // It was told when it was taken out.
                 Ok(()) => {}
                 Err(error) => {
-                    tracing::warn!(topic = %topic.name(), %error, "waiting producer cannot be let in");
+                    tracing::warn!(topic = %topic.name(), %error, "failed to grant exclusive access to a waiting producer");
                     topic.detach(&next, Some(&error));
                 }
             }

@@ -161,7 +161,7 @@ impl Topic {
             let entries = excess.div_ceil(u128::from(figures.backlog_bytes.max(1)));
             subscription.skip(u64::try_from(entries).unwrap_or(u64::MAX));
             tracing::warn!(topic = %self.name(), subscription = %subscription.name, entries = %entries,
-                "backlog over its quota: the oldest messages count as consumed");
+                "backlog quota exceeded; evicted the oldest messages");
         }
         Ok(())
     }

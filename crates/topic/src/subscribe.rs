@@ -119,7 +119,7 @@ impl Topic {
         let _turn = self.joining.lock().await;
         self.check_serving()?;
         let Some(log) = self.log.clone() else {
-            return Err(Error::NotAllowed("a non-persistent topic keeps no subscriptions".into()));
+            return Err(Error::NotAllowed("Non-persistent topics do not store subscriptions".into()));
         };
         if self.subscription(name).is_some() {
             return Err(Error::SubscriptionExists(name.to_owned()));

@@ -325,7 +325,7 @@ impl Topic {
         if self.state.get() != State::Open {
             return;
         }
-        tracing::warn!(topic = %self.name, %error, "topic takes no more messages");
+        tracing::warn!(topic = %self.name, %error, "topic log failed; rejecting publishes until it is reopened");
         self.state.set(State::Failed);
         self.failed_at.set(self.context.clock.monotonic());
         self.failure.replace(Some(error));

@@ -52,7 +52,7 @@ impl Inner {
         let pushed = {
             let mut tail = self.tail.borrow_mut();
             if tail.waiting_bytes() > config.max_waiting_bytes {
-                Err(AppendError::Unavailable(Arc::from("too many appends wait for a ledger to be made")))
+                Err(AppendError::Unavailable(Arc::from("too many appends are waiting for a new ledger")))
             } else {
                 let roll = is_full(tail.open(), config, || self.age(tail.open()));
                 tail.push(body, roll)

@@ -152,7 +152,7 @@ impl Compaction {
         let ledger = self.writer.ledger();
         drop(self.writer);
         if let Err(error) = self.log.context.store.delete(ledger).await {
-            tracing::warn!(%ledger, %error, "a ledger that nothing refers to could not be deleted");
+            tracing::warn!(%ledger, %error, "failed to delete an unreferenced ledger; leaving it orphaned");
         }
     }
 }

@@ -139,7 +139,7 @@ impl Inner {
         }
         if !self.row.delete_doomed(&*self.context.store).await {
             return Err(
-                plerion_ledger::Error::Unavailable(Arc::from("not all ledgers of the topic are deleted")).into()
+                plerion_ledger::Error::Unavailable(Arc::from("failed to delete some of the topic's ledgers")).into()
             );
         }
         self.row.delete().await

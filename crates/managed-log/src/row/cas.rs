@@ -183,7 +183,7 @@ impl<T: Stored> Cas<T> {
                     true
                 }
                 Err(error) => {
-                    tracing::warn!(row = %self.path, ledger = %id, %error, "a ledger could not be deleted");
+                    tracing::warn!(row = %self.path, ledger = %id, %error, "failed to delete ledger; will retry");
                     false
                 }
             }
@@ -248,7 +248,7 @@ impl<T: Stored> Cas<T> {
 async fn read<T: Stored>(metadata: &Arc<dyn MetadataStore>, path: &Arc<str>) -> Result<Option<(T, u64)>, Error> {
     let Some(record) = metadata.get(path).await? else { return Ok(None) };
     let value = T::decode(record.value)
-        .map_err(|why| Error::Corrupt { path: Arc::clone(path), why: Arc::from(format!("the row: {why}")) })?;
+        .map_err(|why| Error::Corrupt { path: Arc::clone(path), why: Arc::from(format!("metadata record: {why}")) })?;
     Ok(Some((value, record.stat.version)))
 }
 

@@ -210,7 +210,7 @@ impl Stored for TopicRow {
                 state: match take.int()? {
                     0 => State::Inline(take.block()?),
                     1 => State::Ledger(LedgerId(take.int()?)),
-                    _ => return Err("its checkpoint is in no known place"),
+                    _ => return Err("unknown checkpoint location"),
                 },
             },
             next: take.later(|take| take.option(codec::Take::int))?.flatten().map(LedgerId),

@@ -35,7 +35,7 @@ impl Inner {
                 Ok(()) => {}
                 Err(error) if error.is_fenced() => inner.fail(error),
                 Err(error) => {
-                    tracing::warn!(bundle = %inner.path, %error, "the state log keeps its ledgers until its next compaction");
+                    tracing::warn!(bundle = %inner.path, %error, "failed to compact the state log; will retry");
                 }
             }
         });
@@ -57,7 +57,7 @@ impl Inner {
         let failed = self.settle().await?;
         if !failed.is_empty() {
             for (topic, error) in &failed {
-                tracing::warn!(%topic, %error, "the state log keeps the changes of a topic");
+                tracing::warn!(%topic, %error, "failed to checkpoint topic; keeping its changes in the state log");
             }
             self.carry(&failed).await?;
         }

@@ -38,7 +38,7 @@ impl StateLog {
         let inner = &self.inner;
         let _turn = inner.turn.lock().await;
         for (topic, error) in inner.settle_closed().await? {
-            tracing::warn!(%topic, %error, "the next owner of a topic has to replay its changes");
+            tracing::warn!(%topic, %error, "failed to checkpoint topic; the next owner will replay its changes");
         }
         if !inner.tail.borrow().has_writer() {
             inner.switch().await?;

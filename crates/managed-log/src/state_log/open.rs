@@ -163,7 +163,7 @@ impl Replay<'_> {
         match self.context.store.recover(id, owner).await {
             Ok(closed) => Ok(closed.last),
             Err(plerion_ledger::Error::NoLedger(id)) => {
-                self.lost(format!("ledger {id} of the state log is gone"))?;
+                self.lost(format!("ledger {id} of the state log is missing"))?;
                 Ok(None)
             }
             Err(error) => Err(error.into()),
@@ -201,11 +201,11 @@ impl Replay<'_> {
     /// was made.
     fn lost(&self, why: String) -> Result<(), Error> {
         if !self.skip_unreadable {
-            let way = "set autoSkipNonRecoverableData=true to go on without it; messages may be delivered again";
+            let way = "set autoSkipNonRecoverableData=true to continue without it; messages may be redelivered";
             return Err(Error::Corrupt { path: Arc::clone(self.path), why: Arc::from(format!("{why}; {way}")) });
         }
         let error = Error::Corrupt { path: Arc::clone(self.path), why: Arc::from(why) };
-        tracing::error!(%error, "passing over lost changes of cursors");
+        tracing::error!(%error, "skipping unreadable cursor updates");
         Ok(())
     }
 }

@@ -111,7 +111,7 @@ impl Inner {
             };
             let pushed = entries.into_iter().try_fold(Pushed::Waits, push);
             if tail.waiting_bytes() > self.context.config.max_waiting_bytes {
-                Err(AppendError::Unavailable(Arc::from("too many changes wait for a ledger to be made")))
+                Err(AppendError::Unavailable(Arc::from("too many state changes are waiting for a new ledger")))
             } else {
                 pushed
             }

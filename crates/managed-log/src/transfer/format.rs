@@ -176,6 +176,6 @@ pub(super) fn read<M: Message + Default>(bytes: Bytes, version: impl FnOnce(&M) 
     let message = M::decode(bytes).map_err(|error| Error::Malformed(Arc::from(error.to_string())))?;
     match version(&message) {
         1..=VERSION => Ok(message),
-        later => Err(Error::Malformed(Arc::from(format!("its format is {later}, {VERSION} is the latest one known")))),
+        later => Err(Error::Malformed(Arc::from(format!("unsupported version {later}; the latest is {VERSION}")))),
     }
 }

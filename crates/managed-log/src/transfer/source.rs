@@ -124,7 +124,7 @@ impl Source {
                     Ok(state) => Some(state.encode()),
                     // It is opened from its row.
                     Err(error) => {
-                        tracing::debug!(log = %path, %error, "a topic moves cold");
+                        tracing::debug!(log = %path, %error, "failed to snapshot topic; it will be reopened");
                         continue;
                     }
                 },
@@ -300,7 +300,7 @@ impl Source {
                 // The next owner was faster, or does it yet.
                 Err(plerion_ledger::Error::Append(AppendError::Fenced { .. } | AppendError::Closed(_))) => Ok(()),
                 Err(error) => {
-                    tracing::debug!(%ledger, %error, "the next owner closes a ledger");
+                    tracing::debug!(%ledger, %error, "failed to close ledger; the next owner will recover it");
                     Ok(())
                 }
             }

@@ -67,7 +67,7 @@ impl Split {
         drop(turn);
         spawn_local(async move {
             if let Err(error) = parent.close().await {
-                tracing::warn!(%error, "the state log of a bundle that was split is left behind");
+                tracing::warn!(%error, "failed to close the state log of a split bundle");
             }
         });
     }
@@ -76,7 +76,7 @@ impl Split {
     pub fn abort(self) {
         for log in &self.logs {
             if let Err(error) = log.rejoin(&self.parent) {
-                tracing::warn!(log = %log.path(), %error, "a topic does not go on in its bundle");
+                tracing::warn!(log = %log.path(), %error, "failed to return topic to its bundle after an aborted split");
             }
         }
         self.parent.resume();

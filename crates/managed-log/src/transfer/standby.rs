@@ -76,7 +76,7 @@ impl Standby {
     /// [`Error::Malformed`] or [`Error::Corrupt`].
     pub fn new(context: Context, base: Epoch, first: Bytes) -> Result<(Self, Vec<Followed>), Error> {
         let update: Update = format::read(first, |update: &Update| update.version)?;
-        let Some(row) = &update.bundle else { return Err(Error::Malformed(Arc::from("the bundle's row is missing"))) };
+        let Some(row) = &update.bundle else { return Err(Error::Malformed(Arc::from("missing bundle record"))) };
         let path = Arc::from(&*row.path);
         let cas = Cas::told(&context.metadata, &path, decode::<BundleRow>(row)?, row.version);
         let log = StateLog::copy(context, path, base, cas);
@@ -221,7 +221,7 @@ impl Standby {
         stream::iter(ledgers)
             .for_each_concurrent(CONCURRENCY, async |ledger| {
                 if let Err(error) = store.delete(ledger).await {
-                    tracing::warn!(%ledger, %error, "a ledger that nobody needs could not be deleted");
+                    tracing::warn!(%ledger, %error, "failed to delete a ledger of an aborted move");
                 }
             })
             .await;

@@ -19,13 +19,13 @@ const ADDS: u8 = 1;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The record was written in another format.
-    #[error("cursor record of version {0}, {VERSION} is the one known")]
+    #[error("unsupported cursor record version {0}, expected {VERSION}")]
     Version(u8),
     /// The record ends too early or holds what cannot be.
-    #[error("cursor record is damaged at {0}")]
+    #[error("cursor record is corrupt at {0}")]
     Damaged(&'static str),
     /// A delta where the whole state is needed.
-    #[error("cursor record is a delta, a snapshot is needed to begin with")]
+    #[error("expected a cursor snapshot, found a delta")]
     NotASnapshot,
 }
 

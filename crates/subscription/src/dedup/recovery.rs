@@ -15,10 +15,10 @@ const VERSION: u8 = 1;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The snapshot was written in another format.
-    #[error("deduplication snapshot of version {0}, {VERSION} is the one known")]
+    #[error("unsupported deduplication snapshot version {0}, expected {VERSION}")]
     Version(u8),
     /// The snapshot ends too early or holds what cannot be.
-    #[error("deduplication snapshot is damaged at {0}")]
+    #[error("deduplication snapshot is corrupt at {0}")]
     Damaged(&'static str),
 }
 

@@ -38,7 +38,7 @@ impl Read {
 
 /// The result of a read that was begun before a rewind; its entries must not be delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the read was begun before the subscription was rewound; read again")]
+#[error("the subscription was rewound during the read; retry")]
 pub struct Stale;
 
 /// Grants one [`Read`] at a time.

@@ -84,7 +84,7 @@ impl Subscription {
         }
         if let Some(error) = ack.validation_error {
             let (subscription, consumer) = (&self.name, &consumer.name);
-            tracing::warn!(%subscription, %consumer, ?error, "a consumer throws away a message it cannot read");
+            tracing::warn!(%subscription, %consumer, ?error, "consumer discarded a message that failed validation");
         }
         let before = self.mark_delete();
         let room = match ack.ack_type {
@@ -212,7 +212,7 @@ impl Subscription {
     /// Hands the cursor's changes to the state log, where nobody waits for it.
     pub(crate) fn save_or_warn(&self) {
         if let Err(error) = self.save() {
-            tracing::warn!(subscription = %self.name, %error, "cursor not recorded");
+            tracing::warn!(subscription = %self.name, %error, "failed to record cursor update");
         }
     }
 

@@ -145,7 +145,7 @@ impl Subscription {
                 self.hand_out(read, &mut scratch);
             }
             Err(failure) if failure.is_retryable() => {
-                tracing::warn!(subscription = %self.name, %failure, "read failed, will be tried again");
+                tracing::warn!(subscription = %self.name, %failure, "failed to read entries; will retry");
                 tokio::time::sleep(RETRY).await;
                 drop(read);
             }

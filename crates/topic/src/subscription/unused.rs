@@ -56,7 +56,7 @@ impl Subscription {
             let properties = subscription.properties.borrow().clone();
             if let Err(error) = subscription.log.set_cursor_properties(&subscription.name, properties).await {
                 // Who opens the log next may take it for unused, if its consumer does not come back.
-                tracing::warn!(subscription = %subscription.name, %error, "it is not written down that it is used");
+                tracing::warn!(subscription = %subscription.name, %error, "failed to clear subscription idle marker");
             }
         });
     }

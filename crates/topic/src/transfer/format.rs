@@ -214,7 +214,7 @@ impl Change {
         let change = Self::decode(bytes).map_err(malformed)?;
         match change.version {
             1..=VERSION => Ok(change),
-            later => Err(malformed(format!("its format is {later}, {VERSION} is the latest one known"))),
+            later => Err(malformed(format!("unsupported version {later}; the latest is {VERSION}"))),
         }
     }
 }
@@ -243,7 +243,7 @@ fn code<T: PartialEq>(all: &[T], one: &T) -> u32 {
 }
 
 fn of_code<T: Copy>(all: &[T], code: u32) -> Result<T, Error> {
-    all.get(code as usize).copied().ok_or_else(|| malformed(format!("there is no kind {code}")))
+    all.get(code as usize).copied().ok_or_else(|| malformed(format!("unknown enum value {code}")))
 }
 
 fn hash(hash: u32) -> u16 {

@@ -275,7 +275,7 @@ impl Source {
                 if let Some(logs) = source.logs.get()
                     && let Err(error) = logs.end().await
                 {
-                    tracing::warn!(%error, "ledgers that were made for another broker are left to the next owner");
+                    tracing::warn!(%error, "failed to unlink the ledgers of an aborted move; the next owner will");
                 }
             });
         }
@@ -319,7 +319,7 @@ impl Source {
         if let Some(logs) = self.logs.get()
             && let Err(error) = logs.close().await
         {
-            tracing::error!(%error, "a bundle was written to after it was given up");
+            tracing::error!(%error, "bundle was written to after ownership was released");
         }
     }
 

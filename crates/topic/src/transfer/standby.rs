@@ -158,9 +158,9 @@ async fn settle(served: logs::Served) {
     while let Err(error) = served.settle().await {
         if !error.is_retryable() {
             // It has failed, or is somebody else's by now; whoever opens the logs next finds it all.
-            return tracing::debug!(%error, "what the owner before left is not settled");
+            return tracing::debug!(%error, "stopped sealing the previous owner's ledgers");
         }
-        tracing::warn!(%error, "what the owner before left is to be settled yet");
+        tracing::warn!(%error, "failed to seal the previous owner's ledgers; will retry");
         tokio::time::sleep(SETTLE_AGAIN).await;
     }
 }

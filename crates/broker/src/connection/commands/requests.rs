@@ -40,7 +40,7 @@ async fn execute_here(consumer: &Consumer, request: Request) -> Result<Response,
             return Err(Failure::not_allowed("Seek operation is not supported on a non-persistent topic"));
         }
         (Request::LastMessage, Seat::NonPersistent(_)) => {
-            return Err(Failure::not_allowed("a non-persistent topic keeps no messages"));
+            return Err(Failure::not_allowed("Non-persistent topics do not store messages"));
         }
     }
     Ok(Response::Done)
