@@ -31,7 +31,7 @@ pub enum Problem {
         nearest: Vec<&'static str>,
     },
     /// The value is not one the key can take.
-    #[error("{origin}: {key} = `{value}` is not valid: it takes {accepts}")]
+    #[error("{origin}: {key} = `{}` is not valid: expected {accepts}", crate::redact(.key, .value))]
     BadValue {
         /// The key.
         key: &'static str,
@@ -43,7 +43,7 @@ pub enum Problem {
         accepts: String,
     },
     /// The setting asks for something this broker does not do and must not pretend to.
-    #[error("{origin}: {key} = `{value}` cannot be honoured: {why}; remove it or set it to `{only}`")]
+    #[error("{origin}: {key} = `{value}` is not supported: {why}; remove it or set it to `{only}`")]
     Unsupported {
         /// The key.
         key: &'static str,
@@ -60,11 +60,18 @@ pub enum Problem {
     #[error("{0}")]
     Conflict(String),
     /// The key cannot be changed while the broker runs.
-    #[error("{0} cannot be changed while the broker runs: set it in the configuration file and restart")]
+    #[error("{} {}", .0, why_not_dynamic(.0))]
     NotDynamic(String),
 }
 
-fn did_you_mean(nearest: &[&str]) -> String {
+fn why_not_dynamic(name: &str) -> &'static str {
+    match crate::find(name) {
+        Some(_) => "cannot be changed while the broker runs: set it in the configuration file and restart",
+        None => "is a Pulsar key that has no effect in Plerion",
+    }
+}
+
+pub(crate) fn did_you_mean(nearest: &[&str]) -> String {
     if nearest.is_empty() { String::new() } else { format!("; did you mean {}?", nearest.join(" or ")) }
 }
 

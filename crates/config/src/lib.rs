@@ -7,8 +7,8 @@
 //! [`Sources`] collects what was asked for and by whom, in rising order of precedence: defaults, file, environment,
 //! command line. Nothing here reads a file or the environment: texts come in as arguments.
 //!
-//! A key of Pulsar's that Plerion has no use for is accepted with a [`Warning`]; one that would weaken what was asked
-//! for if it were ignored (authentication, TLS) is refused, and so is a key nobody knows.
+//! Unknown keys and Pulsar keys without an effect are accepted and listed in a [`Report`]. A protection that cannot be
+//! enforced is rejected, and so is a misspelling of an effective key.
 
 mod error;
 mod key;
@@ -16,8 +16,11 @@ mod kind;
 mod live;
 mod nearest;
 pub mod properties;
+mod protections;
 mod pulsar;
 pub mod reference;
+mod report;
+mod secrets;
 pub mod section;
 mod settings;
 mod source;
@@ -31,5 +34,7 @@ pub use kind::choice::{
     TopicType,
 };
 pub use live::LiveSettings;
+pub use report::{Effect, Finding, Report};
+pub use secrets::{REDACTED, redact};
 pub use settings::Settings;
 pub use source::{Origin, Sources};

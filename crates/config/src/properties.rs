@@ -30,14 +30,32 @@ pub struct Malformed {
     pub why: String,
 }
 
+/// Decodes a file: UTF-16 if it has a byte-order mark, otherwise UTF-8, otherwise ISO-8859-1, which is Java's default.
+pub fn decode(bytes: &[u8]) -> String {
+    let utf16 = |unit: fn([u8; 2]) -> u16| {
+        let units: Vec<u16> = bytes.as_chunks().0.iter().copied().map(unit).collect();
+        String::from_utf16_lossy(&units)
+    };
+    match (bytes, std::str::from_utf8(bytes)) {
+        ([0xff, 0xfe, ..], _) => utf16(u16::from_le_bytes),
+        ([0xfe, 0xff, ..], _) => utf16(u16::from_be_bytes),
+        (_, Ok(text)) => text.to_owned(),
+        (_, Err(_)) => bytes.iter().copied().map(char::from).collect(),
+    }
+}
+
 /// Reads every property, in the order of the text, also those whose key comes again.
 ///
 /// # Errors
-/// [`Malformed`] when a `\u` is not followed by four hexadecimal digits, or stands for half a character.
+/// [`Malformed`] when a `\u` is not followed by four hexadecimal digits, or stands for half a character, and for
+/// binary data.
 pub fn parse(text: &str) -> Result<Vec<Property>, Malformed> {
     let mut properties = Vec::new();
     for (line, logical) in LogicalLines::of(text) {
         let malformed = |why| Malformed { line, why };
+        if logical.contains('\0') {
+            return Err(malformed("found a NUL byte; the file must be text, in UTF-8 or ISO-8859-1".to_owned()));
+        }
         let (key, value) = split(&logical);
         properties.push(Property {
             key: unescape(key).map_err(malformed)?,
@@ -136,7 +154,7 @@ fn unicode(rest: &mut Peekable<Chars<'_>>) -> Result<char, String> {
     decoded
         .ok()
         .and_then(|text| text.chars().next())
-        .ok_or_else(|| format!("\\u{:04x} is half a character: both halves of a surrogate pair are needed", units[0]))
+        .ok_or_else(|| format!("\\u{:04x} is an unpaired surrogate", units[0]))
 }
 
 fn code_unit(rest: &mut Peekable<Chars<'_>>) -> Result<u16, String> {

@@ -1,68 +1,50 @@
-//! The keys that Pulsar 4.0 brokers know and that have no effect here.
+//! The configuration keys of Pulsar 2.10 to 4.0, and their defaults.
 
-use crate::{Origin, Problem};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
-/// Every name, sorted: the fields of Pulsar's configuration, and what else its configuration files set.
-const NAMES: &str = include_str!("pulsar_keys.txt");
+/// One `name=default` per line. Where releases or their shipped files disagree, `|` separates the defaults.
+const TABLE: &str = include_str!("pulsar_keys.txt");
 
-/// Whether a Pulsar broker knows the key.
+static DEFAULTS: LazyLock<BTreeMap<&str, &str>> =
+    LazyLock::new(|| TABLE.lines().filter_map(|line| line.split_once('=')).collect());
+
+/// Prefixes of keys that Pulsar passes through to its embedded clients, bookie and offloaders.
+const PASS_THROUGH_PREFIXES: [&str; 5] =
+    ["bookkeeper_", "brokerClient_", "dbStorage_", "lookup.", "managedLedgerOffloadExtraConfig"];
+
+/// Returns whether a Pulsar broker recognizes the key.
 pub(crate) fn knows(name: &str) -> bool {
-    names().any(|known| known == name)
+    DEFAULTS.contains_key(name) || PASS_THROUGH_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
-/// Every key that a Pulsar broker knows.
+/// Returns the names of Pulsar's keys.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
-    NAMES.lines()
+    DEFAULTS.keys().copied()
 }
 
-/// A key that asks for protection, and that must not be passed over in silence.
-struct Protection {
-    key: &'static str,
-    only: &'static str,
-    why: &'static str,
+/// Returns the defaults of a key, starting with the newest release's.
+pub(crate) fn defaults(name: &str) -> impl Iterator<Item = &'static str> {
+    DEFAULTS.get(name).copied().unwrap_or_default().split('|')
 }
 
-const PROTECTIONS: &[Protection] = &[
-    Protection {
-        key: "tlsEnabled",
-        only: "false",
-        why: "brokerServicePortTls and webServicePortTls open ports with TLS",
-    },
-    Protection { key: "tlsEnabledWithKeyStore", only: "false", why: "certificates and keys are read as PEM" },
-    Protection {
-        key: "brokerClientTlsEnabledWithKeyStore",
-        only: "false",
-        why: "certificates and keys are read as PEM",
-    },
-    Protection { key: "transactionCoordinatorEnabled", only: "false", why: "transactions are not supported" },
-];
+/// Returns whether `value` leaves the key at a default of Pulsar's. An empty value always does.
+pub(crate) fn is_default(name: &str, value: &str) -> bool {
+    value.trim().is_empty() || defaults(name).any(|default| items(default) == items(value))
+}
 
-/// Refuses a value that asks for something that must not be passed over in silence.
-pub(crate) fn refuse(name: &str, value: &str, origin: &Origin) -> Result<(), Problem> {
-    match PROTECTIONS.iter().find(|protection| protection.key == name) {
-        Some(Protection { key, only, why }) if !value.trim().eq_ignore_ascii_case(only) => {
-            Err(Problem::Unsupported { key, value: value.to_owned(), origin: origin.clone(), why, only })
-        }
-        _ => Ok(()),
-    }
+/// Splits a value so that case, list order and a `.0` suffix do not affect comparisons.
+pub(crate) fn items(value: &str) -> BTreeSet<String> {
+    let items = value.split(',').map(str::trim).filter(|item| !item.is_empty());
+    items.map(|item| item.strip_suffix(".0").unwrap_or(item).to_ascii_lowercase()).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::key;
 
     #[test]
-    fn names_are_sorted_and_unique() {
-        let names: Vec<_> = names().collect();
-        assert!(names.is_sorted_by(|a, b| a < b));
-    }
-
-    #[test]
-    fn a_refused_key_is_one_of_pulsars_and_has_no_effect_otherwise() {
-        for Protection { key, .. } in PROTECTIONS {
-            assert!(knows(key), "{key}");
-            assert!(key::find(key).is_none(), "{key} is supported and refused");
-        }
+    fn table_is_sorted_and_has_no_duplicates() {
+        assert!(TABLE.lines().map(|line| line.split_once('=').unwrap().0).eq(names()));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::{Key, key};
+use crate::{Key, Origin, Problem, key, nearest, protections, pulsar, source};
 
 const WIDTH: usize = 118;
 
@@ -18,12 +18,12 @@ pub enum Program {
 impl Program {
     const fn introduction(self) -> &'static str {
         match self {
-            Self::Standalone => "# Settings of `plerion standalone`, in the format of Java properties.\n#\n",
+            Self::Standalone => "# Settings of `plerion standalone`, in Java properties format.\n#\n",
             Self::Broker => {
-                "# Settings of `plerion broker`, in the format of Java properties.\n\
+                "# Settings of `plerion broker`, in Java properties format.\n\
                  #\n\
-                 # A broker needs metadataStoreUrl, and clusterName as `plerion initialize-cluster-metadata` was given it.\n\
-                 # Look at the quorums (managedLedgerDefault…) too.\n\
+                 # Set metadataStoreUrl, and set clusterName to the name given to `plerion initialize-cluster-metadata`.\n\
+                 # Review the replication settings (managedLedgerDefault…) too.\n\
                  #\n"
             }
         }
@@ -35,11 +35,10 @@ impl Program {
 pub fn file(of: Program) -> String {
     let mut text = String::from(of.introduction());
     text.push_str(
-        "# Every key has the default that is shown. To set one, remove the comment sign before it. The same can be done by\n\
-         # an environment variable PLERION_<key> or PULSAR_PREFIX_<key>, which goes before this file, and by\n\
-         # --set KEY=VALUE on the command line, which goes before both.\n\
+        "# Each key is shown with its default; uncomment it to change it. The environment variables PLERION_<key> and\n\
+         # PULSAR_PREFIX_<key> override this file, and --set KEY=VALUE on the command line overrides both.\n\
          #\n\
-         # A key that is set to nothing has its default, unless it says that it takes nothing.\n",
+         # An empty value selects the default, unless the key lists empty among its values.\n",
     );
     let mut section = "";
     for key in key::keys() {
@@ -79,10 +78,48 @@ pub fn all() -> String {
     text
 }
 
+/// Explains any key that Plerion or Pulsar knows, whether it is applied, ignored or rejected.
+///
+/// # Errors
+/// [`Problem::Unknown`] for any other name.
+pub fn explain(name: &str) -> Result<String, Problem> {
+    if let Some(key) = key::find(name) {
+        Ok(entry(key))
+    } else if let Some((_, why)) = protections::find(name) {
+        Ok(format!("{name} is a Pulsar key. A value that Plerion cannot enforce stops startup with: {why}\n"))
+    } else if name == "zookeeperServers" {
+        Ok(format!("{name} is read by `plerion broker` when metadataStoreUrl is empty; otherwise it has no effect\n"))
+    } else if pulsar::knows(name) {
+        Ok(format!("{name} is a Pulsar key that is accepted, but has no effect\n"))
+    } else {
+        let nearest = nearest::to(name, source::known_names());
+        Err(Problem::Unknown { key: name.to_owned(), origin: Origin::Argument, nearest })
+    }
+}
+
+/// Returns the configuration page of the manual, in Markdown.
+pub fn manual() -> String {
+    let mut text = String::from(include_str!("reference/introduction.md"));
+    let mut section = "";
+    for key in key::keys() {
+        if key.section != section {
+            section = key.section;
+            let _ = writeln!(text, "\n## {section}\n\n| Key | Default | Description |\n|---|---|---|");
+        }
+        let default = if key.default.is_empty() { "empty".to_owned() } else { format!("`{}`", key.default) };
+        let _ = writeln!(text, "| `{}` | {default} | {} |", key.name, lines(key).join(" ").replace('|', "\\|"));
+    }
+    text.push_str("\n## Rejected Pulsar keys\n\n| Key | Reason given |\n|---|---|\n");
+    for (key, why) in protections::all() {
+        let _ = writeln!(text, "| `{key}` | {why} |");
+    }
+    text
+}
+
 fn lines(key: &Key) -> Vec<String> {
-    let mut facts = format!("Takes {}.", key.accepts());
+    let mut facts = format!("Accepts {}.", key.accepts());
     if key.dynamic {
-        facts.push_str(" Can be changed while the broker runs.");
+        facts.push_str(" Can be changed at run time.");
     }
     let mut lines = wrap(key.doc);
     lines.extend(wrap(&facts));

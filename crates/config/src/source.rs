@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use crate::{Key, Problem, Problems, Settings, Warning, key, nearest, properties, pulsar};
+use crate::{Effect, Problem, Problems, Settings, Warning, key, nearest, properties, protections, pulsar};
+
+mod check;
 
 /// The prefix of environment variables that set a key, as in Pulsar's container images.
 const PULSAR_PREFIX: &str = "PULSAR_PREFIX_";
@@ -57,12 +59,21 @@ pub struct Sources {
     pulsar_environment: Vec<Assignment>,
     environment: Vec<Assignment>,
     arguments: Vec<Assignment>,
+    /// Environment variables that name a key in a spelling that is not read.
+    unread_variables: Vec<Assignment>,
+    is_clustered: bool,
 }
 
 impl Sources {
     /// No source: the defaults.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// Reads Pulsar's older `zookeeperServers` key when `metadataStoreUrl` is empty. This is for members of a cluster
+    /// only: a standalone broker would lose sight of the metadata in its data directory.
+    pub fn clustered(self) -> Self {
+        Self { is_clustered: true, ..self }
     }
 
     /// Adds the text of a file in properties syntax; `name` is what messages call it.
@@ -84,19 +95,21 @@ impl Sources {
     }
 
     /// Adds environment variables: `PULSAR_PREFIX_<key>` and, going before it, `PLERION_<key>`. Keys begin with a small
-    /// letter, so that `PLERION_LOG` and its like are no settings; other variables are passed over.
+    /// letter, so that `PLERION_LOG` and its like are no settings; [`check`](Self::check) reports other spellings of a key.
     pub fn environment(mut self, variables: impl IntoIterator<Item = (String, String)>) -> Self {
         for (variable, value) in variables {
-            let (list, key) = if let Some(key) = variable.strip_prefix(PULSAR_PREFIX) {
+            let after =
+                |prefix| variable.strip_prefix(prefix).filter(|key| key.starts_with(|c: char| c.is_ascii_lowercase()));
+            let (list, key) = if let Some(key) = after(PULSAR_PREFIX) {
                 (&mut self.pulsar_environment, key)
-            } else if let Some(key) = variable.strip_prefix(PREFIX) {
+            } else if let Some(key) = after(PREFIX) {
                 (&mut self.environment, key)
+            } else if let Some(key) = intended_key(&variable) {
+                (&mut self.unread_variables, key)
             } else {
                 continue;
             };
-            if key.starts_with(|c: char| c.is_ascii_lowercase()) {
-                list.push(Assignment { key: key.to_owned(), value, origin: Origin::Environment(variable) });
-            }
+            list.push(Assignment { key: key.to_owned(), value, origin: Origin::Environment(variable) });
         }
         self
     }
@@ -123,35 +136,29 @@ impl Sources {
     /// # Errors
     /// Every problem there is, not only the first.
     pub fn resolve(self) -> Result<(Settings, Vec<Warning>), Problems> {
-        let (mut problems, mut warnings, mut effective) = (Vec::new(), Vec::new(), Vec::new());
-        let all = [self.file, self.pulsar_environment, self.environment, self.arguments];
-        for assignment in all.into_iter().flatten() {
-            match admit(&assignment) {
-                Ok(Some(key)) => effective.push((key, assignment)),
-                Ok(None) => warnings.push(Warning::NoEffect { key: assignment.key, origin: assignment.origin }),
-                Err(problem) => problems.push(problem),
-            }
-        }
-        match Settings::with(effective) {
-            Ok(settings) if problems.is_empty() => Ok((settings, warnings)),
-            Ok(_) => Err(Problems(problems)),
-            Err(more) => {
-                problems.extend(more.0);
-                Err(Problems(problems))
-            }
-        }
+        let report = self.check();
+        let ignored = report
+            .findings
+            .into_iter()
+            .filter(|finding| matches!(finding.effect, Effect::Ignored | Effect::Unknown(_) | Effect::LoopbackOnly));
+        let warnings = ignored.map(|finding| Warning::NoEffect { key: finding.key, origin: finding.origin });
+        Ok((report.settings?, warnings.collect()))
     }
 }
 
-/// The key that is set; `None` when it is one of Pulsar's without effect.
-fn admit(assignment: &Assignment) -> Result<Option<&'static Key>, Problem> {
-    let Assignment { key: name, value, origin } = assignment;
-    if let Some(key) = key::find(name) {
-        return Ok(Some(key));
-    }
-    if pulsar::knows(name) {
-        return pulsar::refuse(name, value, origin).map(|()| None);
-    }
-    let known = key::keys().map(|key| key.name).chain(pulsar::names().filter(|name| key::find(name).is_none()));
-    Err(Problem::Unknown { key: name.clone(), origin: origin.clone(), nearest: nearest::to(name, known) })
+/// Returns the effective or protective key that an environment variable was probably meant to set.
+fn intended_key(variable: &str) -> Option<&'static str> {
+    let normalized = nearest::normalize(variable);
+    let unprefixed = ["pulsarprefix", "plerion"].iter().find_map(|prefix| normalized.strip_prefix(prefix));
+    let mut names = key::keys().map(|key| key.name).chain(protections::all().map(|(name, _)| name));
+    names.find(|name| match unprefixed {
+        Some(unprefixed) => nearest::normalize(name) == unprefixed,
+        // A name like CLUSTER_NAME may belong to any program; only dotted keys are distinctive without a prefix.
+        None => *name == variable || name.contains('.') && nearest::normalize(name) == normalized,
+    })
+}
+
+/// Returns the name of every key that Plerion or Pulsar knows.
+pub(crate) fn known_names() -> impl Iterator<Item = &'static str> {
+    key::keys().map(|key| key.name).chain(pulsar::names().filter(|name| key::find(name).is_none()))
 }

@@ -52,7 +52,7 @@ fn an_odd_number_of_backslashes_continues_the_line() {
 #[test]
 fn escapes_stand_for_what_they_stand_for_in_java() {
     assert_eq!(pairs(r"a=\t\n\r\f\\\q\u00e9\uD83D\uDE00"), [("a".into(), "\t\n\r\u{c}\\q\u{e9}\u{1f600}".into())]);
-    for (text, part) in [("a=1\nb=\\u12", "12"), ("a=1\nb=\\u+123", "+123"), ("a=1\nb=\\ud83d", "half a character")] {
+    for (text, part) in [("a=1\nb=\\u12", "12"), ("a=1\nb=\\u+123", "+123"), ("a=1\nb=\\ud83d", "unpaired surrogate")] {
         let malformed = parse(text).expect_err(text);
         assert_eq!(malformed.line, 2);
         assert!(malformed.why.contains(part), "{}", malformed.why);

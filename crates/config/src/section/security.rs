@@ -42,6 +42,9 @@ declare! {
     /// Whom tokens have to be for. When empty, it does not matter.
     "tokenAudience" => token_audience: Option<String> as OrEmpty<Text> = "";
 
+    /// Clock difference tolerated when checking the exp and nbf claims of a token. Empty means 0.
+    "tokenAllowedClockSkewSeconds" => token_clock_skew: Option<Duration> as OrEmpty<Seconds> = "";
+
     /// Users and passwords as htpasswd writes them: a file, or `data:;base64,…`.
     "basicAuthConf" => passwords: Option<String> as OrEmpty<Text> = "";
 
@@ -74,6 +77,18 @@ declare! {
 
     /// How often the files of certificates are read again; never if it is 0.
     "tlsCertRefreshCheckDurationSec" => certificate_refresh: Duration as Seconds = "300";
+
+    /// TLS versions accepted on brokerServicePortTls: TLSv1.2, TLSv1.3. Empty means both.
+    "tlsProtocols" => tls_protocols: Option<BTreeSet<String>> as OrEmpty<SetOf<Text>> = "";
+
+    /// Cipher suites accepted on brokerServicePortTls, by IANA name. Empty means all supported suites.
+    "tlsCiphers" => tls_ciphers: Option<BTreeSet<String>> as OrEmpty<SetOf<Text>> = "";
+
+    /// TLS versions accepted on webServicePortTls: TLSv1.2, TLSv1.3. Empty means both.
+    "webServiceTlsProtocols" => web_tls_protocols: Option<BTreeSet<String>> as OrEmpty<SetOf<Text>> = "";
+
+    /// Cipher suites accepted on webServicePortTls, by IANA name. Empty means all supported suites.
+    "webServiceTlsCiphers" => web_tls_ciphers: Option<BTreeSet<String>> as OrEmpty<SetOf<Text>> = "";
 }
 
 impl Security {

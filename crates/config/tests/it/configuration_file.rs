@@ -1,4 +1,4 @@
-//! `conf/standalone.conf` and `conf/broker.conf` are made from the keys.
+//! `conf/standalone.conf`, `conf/broker.conf` and `docs/configuration.md` are made from the keys.
 
 use std::path::Path;
 
@@ -11,13 +11,14 @@ const FILES: [(Program, &str); 2] = [(Program::Standalone, "standalone.conf"), (
 
 #[test]
 fn the_configuration_files_are_up_to_date() {
-    for (program, name) in FILES {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../conf").join(name);
+    let files = FILES.map(|(program, name)| (format!("conf/{name}"), reference::file(program)));
+    for (name, expected) in files.into_iter().chain([("docs/configuration.md".to_owned(), reference::manual())]) {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&name);
         if std::env::var_os(WRITE).is_some() {
-            std::fs::write(&path, reference::file(program)).expect("the file can be written");
+            std::fs::write(&path, &expected).expect("the file can be written");
         }
         let text = std::fs::read_to_string(&path).expect("the file is there");
-        assert!(text == reference::file(program), "conf/{name} is not up to date: run this test with {WRITE}=1");
+        assert!(text == expected, "{name} is not up to date: run this test with {WRITE}=1");
     }
 }
 

@@ -4,4 +4,5 @@ mod configuration_file;
 mod live;
 mod network;
 mod pulsar_defaults;
+mod pulsar_files;
 mod sources;

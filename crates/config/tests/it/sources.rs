@@ -78,13 +78,12 @@ fn a_key_of_pulsars_without_effect_is_a_warning() {
 #[test]
 fn an_unknown_key_names_the_nearest() {
     let problems = refused(file("webservicePort=8081\nfoo=1"));
-    assert_eq!(problems.len(), 2);
+    assert_eq!(problems.len(), 1);
     let text = Problems(problems).to_string();
     assert!(
         text.starts_with("test.conf, line 1: no such key: webservicePort; did you mean webServicePort or"),
         "{text}"
     );
-    assert!(text.ends_with("\ntest.conf, line 2: no such key: foo"), "{text}");
 }
 
 #[test]
@@ -97,10 +96,10 @@ fn every_bad_value_says_what_would_be_right() {
     let lines: Vec<_> = text.lines().collect();
     assert_eq!(lines.len(), 5, "{text}");
     for expected in [
-        "test.conf, line 1: brokerServicePort = `99999` is not valid: it takes a port from 1 to 65535",
-        "line 2: allowAutoTopicCreation = `yes` is not valid: it takes true or false",
-        "it takes producer_request_hold | producer_exception | consumer_backlog_eviction",
-        "defaultNumPartitions = `0` is not valid: it takes a whole number from 1 to 100000",
+        "test.conf, line 1: brokerServicePort = `99999` is not valid: expected a port from 1 to 65535",
+        "line 2: allowAutoTopicCreation = `yes` is not valid: expected true or false",
+        "expected producer_request_hold | producer_exception | consumer_backlog_eviction",
+        "defaultNumPartitions = `0` is not valid: expected a whole number from 1 to 100000",
         "LISTENER:SCHEME://HOST:PORT",
     ] {
         assert!(lines.iter().any(|line| line.contains(expected)), "{expected}\nnot in\n{text}");
@@ -143,13 +142,9 @@ fn what_is_no_assignment_or_no_properties_file_is_refused() {
 /// A key of Pulsar's that changes nothing here is taken, so that its files work, and whoever set it is told.
 #[test]
 fn keys_that_nothing_honours_are_named_at_the_start() {
-    for key in [
-        "brokerMaxConnectionsPerIp",
-        "maxSameAddressProducersPerTopic",
-        "entryFiltersDirectory",
-        "dispatchThrottlingRateInMsg",
-        "brokerServiceCompactionPhaseOneLoopTimeInSeconds",
-    ] {
+    for key in
+        ["entryFiltersDirectory", "dispatchThrottlingRateInMsg", "brokerServiceCompactionPhaseOneLoopTimeInSeconds"]
+    {
         let (_, warnings) = file(&format!("{key}=5")).resolve().expect("valid");
         let [warning] = &warnings[..] else { panic!("{key}: {warnings:?}") };
         assert_eq!(warning.to_string(), format!("test.conf, line 1: {key} is accepted, but has no effect"));

@@ -46,7 +46,7 @@ fn wrong_configuration_is_refused_before_anything_is_made() {
         (&["--set", "brokerServicePrt=1"], "did you mean brokerServicePort"),
         (&["--set", "bindAddress=0.0.0.0"], "listenOffLoopback=true"),
         (&["--set", "authenticationEnabled=true"], "nobody could connect without authenticationProviders"),
-        (&["-c", file], "broker.conf, line 2: maxMessageSize = `12MB` is not valid: it takes a whole number of bytes"),
+        (&["-c", file], "broker.conf, line 2: maxMessageSize = `12MB` is not valid: expected a whole number of bytes"),
         (&["-c", "/no/such/file"], "cannot read the configuration file /no/such/file"),
     ] {
         let (code, _, error) = finish(plerion(&[&["standalone", "--data", data], arguments].concat()));
