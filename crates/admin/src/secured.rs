@@ -41,7 +41,7 @@ impl Door {
             let mut listener = listener;
             while !done.is_closed() {
                 let (stream, address) = Listener::accept(&mut listener).await;
-                let Some(config) = broker.tls() else { continue };
+                let Some(config) = broker.web_tls() else { continue };
                 let done = done.clone();
                 tokio::spawn(async move {
                     match tokio::time::timeout(HANDSHAKE, TlsAcceptor::from(config).accept(stream)).await {

@@ -55,7 +55,9 @@ pub fn principal(
     let Some(proxies) = proxies else { return Ok((Role(Some(role)), None)) };
     match (original.filter(|original| !original.is_empty()), proxies.contains(&*role)) {
         (None, false) => Ok((Role(Some(role)), None)),
-        (Some(original), true) if *original != *role => Ok((Role(Some(original.into())), Some(Role(Some(role))))),
+        (Some(original), true) if !proxies.contains(original) => {
+            Ok((Role(Some(original.into())), Some(Role(Some(role)))))
+        }
         _ => Err(Refused::new("only proxies say for whom they come, and they have to")),
     }
 }
@@ -101,7 +103,7 @@ impl Authenticator {
         }
         let why = || match credentials.method {
             "" | "none" => "credentials are needed".to_owned(),
-            other => format!("Unsupported authentication method {other}"),
+            other => format!("Unsupported authentication method {other:.64}"),
         };
         self.anonymous.clone().map(Identity::lasting).ok_or_else(|| Refused::new(why()))
     }
@@ -140,7 +142,7 @@ mod tests {
 
     #[test]
     fn proxies_say_for_whom_they_come() {
-        let proxies = BTreeSet::from(["proxy".to_owned()]);
+        let proxies = BTreeSet::from(["proxy".to_owned(), "edge".to_owned()]);
         let ask = |role: &str, original| principal(role.into(), original, Some(&proxies));
         let role = |name: &str| Role(Some(name.into()));
         assert_eq!(ask("me", None), Ok((role("me"), None)));
@@ -148,6 +150,7 @@ mod tests {
         assert!(
             ask("me", Some("root")).is_err() && ask("proxy", None).is_err() && ask("proxy", Some("proxy")).is_err()
         );
+        assert!(ask("proxy", Some("edge")).is_err());
         assert_eq!(principal("proxy".into(), Some("me"), None), Ok((role("proxy"), None)));
     }
 

@@ -39,6 +39,7 @@ pub fn allows(rules: &Rules<'_>, role: &Role, operation: &Operation<'_>, grants:
         Operation::ManageCluster | Operation::ManageTenant(_) => false,
         Operation::ManageTopic(_) | Operation::ManageNamespace(_) | Operation::ListNamespaces(_) => is_admin,
         Operation::Produce(topic) => may(Some(topic), "produce"),
+        Operation::Consume(topic, "") => may(Some(topic), "consume"),
         Operation::Consume(topic, subscription) => {
             is_admin || is_subscriber(role, subscription, grants.policies) && may(Some(topic), "consume")
         }

@@ -21,5 +21,5 @@ pub use key::SetupError;
 pub use login::Login;
 pub use operation::{Operation, Role};
 pub use passwords::Passwords;
-pub use tls::{ClientFiles, ServerTls, TlsFiles};
+pub use tls::{ClientFiles, ServerTls, TlsFiles, TlsPolicy};
 pub use tokens::{TokenSetup, Tokens};

@@ -17,7 +17,7 @@ pub enum Operation<'a> {
     Partitions(&'a TopicName),
     /// Publish to a topic.
     Produce(&'a TopicName),
-    /// Consume from a topic under a subscription.
+    /// Consume from a topic under a subscription. An empty subscription name stands for reading without one.
     Consume(&'a TopicName, &'a str),
     /// List a namespace's topics.
     ListTopics(&'a NamespaceName),
@@ -53,17 +53,28 @@ impl Operation<'_> {
         }
     }
 
-    /// The namespace it is done in.
-    pub fn namespace(&self) -> Option<&NamespaceName> {
+    /// Returns the topic that the operation applies to.
+    pub fn topic(&self) -> Option<&TopicName> {
         match self {
             Self::Lookup(topic)
             | Self::Partitions(topic)
             | Self::Produce(topic)
             | Self::Consume(topic, _)
             | Self::Schema(topic)
-            | Self::ManageTopic(topic) => Some(topic.namespace()),
+            | Self::ManageTopic(topic) => Some(topic),
+            Self::ListTopics(_)
+            | Self::ManageNamespace(_)
+            | Self::ListNamespaces(_)
+            | Self::ManageTenant(_)
+            | Self::ManageCluster => None,
+        }
+    }
+
+    /// The namespace it is done in.
+    pub fn namespace(&self) -> Option<&NamespaceName> {
+        match self {
             Self::ListTopics(namespace) | Self::ManageNamespace(namespace) => Some(namespace),
-            Self::ListNamespaces(_) | Self::ManageTenant(_) | Self::ManageCluster => None,
+            other => other.topic().map(TopicName::namespace),
         }
     }
 

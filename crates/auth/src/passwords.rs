@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use md5::{Digest, Md5};
+use subtle::ConstantTimeEq;
 
 use crate::SetupError;
 use crate::key;
@@ -26,14 +27,14 @@ impl Passwords {
     /// # Errors
     /// [`SetupError`] when it cannot be read, or has a hash that is none of `$apr1$`, `$5$` and `$6$`.
     pub fn read(source: &str) -> Result<Self, SetupError> {
-        let text = String::from_utf8(key::read(KEY, source)?).map_err(|error| SetupError::invalid(KEY, error))?;
+        let content = key::read(KEY, source)?;
+        // Comments may be in any encoding.
+        let text = String::from_utf8_lossy(&content).replace("\r\n", "\n");
+        let lines = (1..).zip(text.trim_start_matches('\u{feff}').split(['\n', '\r']).map(str::trim));
         let mut hashes = BTreeMap::new();
-        for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')) {
-            let (user, hash) = line.split_once(':').unwrap_or((line, ""));
-            if !["$apr1$", "$5$", "$6$"].iter().any(|kind| hash.starts_with(kind)) {
-                let why = format!("the password of {user} is none that htpasswd makes with -m, -2 or -5");
-                return Err(SetupError::invalid(KEY, why));
-            }
+        for (number, line) in lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')) {
+            let (user, hash) =
+                parse_entry(line).map_err(|why| SetupError::invalid(KEY, format!("line {number}: {why}")))?;
             hashes.insert(user.to_owned(), hash.to_owned());
         }
         Ok(Self { hashes })
@@ -47,7 +48,7 @@ impl Passwords {
         let is_right = match hash.strip_prefix("$apr1$") {
             Some(rest) => {
                 let (salt, expected) = rest.split_once('$')?;
-                equal(apr1(password.as_bytes(), salt.as_bytes()).as_bytes(), expected.as_bytes())
+                apr1(password.as_bytes(), salt.as_bytes()).as_bytes().ct_eq(expected.as_bytes()).into()
             }
             None if hash.starts_with("$5$") => sha_crypt::sha256_check(password, hash).is_ok(),
             None => sha_crypt::sha512_check(password, hash).is_ok(),
@@ -63,9 +64,17 @@ impl Passwords {
     }
 }
 
-/// Compares in a time that does not tell where the difference is.
-fn equal(a: &[u8], b: &[u8]) -> bool {
-    a.len() == b.len() && a.iter().zip(b).fold(0, |differences, (a, b)| differences | (a ^ b)) == 0
+/// Parses `user:hash`, optionally followed by `:comment`. Errors quote only the user, as the rest may be a password.
+fn parse_entry(line: &str) -> Result<(&str, &str), String> {
+    if line.contains([char::REPLACEMENT_CHARACTER, '\0']) {
+        return Err("the file must be encoded in UTF-8".to_owned());
+    }
+    let mut fields = line.split(':').map(str::trim);
+    let (user, hash) = fields.next().zip(fields.next()).ok_or("expected USER:HASH")?;
+    if !["$apr1$", "$5$", "$6$"].iter().any(|kind| hash.starts_with(kind)) {
+        return Err(format!("the password of {user} has an unsupported hash; create it with htpasswd -m, -2 or -5"));
+    }
+    Ok((user, hash))
 }
 
 /// Apache's variant of the MD5 crypt of FreeBSD, `apr_md5_encode`.
@@ -126,6 +135,20 @@ mod tests {
         assert_eq!(passwords.check(&format!("six:{}", "x".repeat(1 << 20))), None);
         assert_eq!((passwords.check("nobody:password"), passwords.check("admin")), (None, None));
         assert_eq!(passwords.check_encoded("YWRtaW46cGFzc3dvcmQ=").as_deref(), Some("admin"));
+    }
+
+    #[test]
+    fn byte_order_mark_line_endings_and_comments_are_accepted() {
+        for ending in ["\r\n", "\r", ":operator\n"] {
+            let file = FILE.replace("data:,", "data:,\u{feff}").replace('\n', ending);
+            assert_eq!(Passwords::read(&file).unwrap().check("admin:password"), Some("admin"), "{ending:?}");
+        }
+    }
+
+    #[test]
+    fn malformed_line_is_reported_by_number_only() {
+        let error = Passwords::read("data:,# users\r\nadmin hunter2").unwrap_err();
+        assert_eq!(error.to_string(), "basicAuthConf: line 2: expected USER:HASH");
     }
 
     #[test]

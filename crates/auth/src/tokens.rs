@@ -1,14 +1,16 @@
 //! JSON Web Tokens.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode, decode_header};
+use std::time::Duration;
+
 use serde_json::{Map, Value};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
+use crate::SetupError;
 use crate::authenticator::{Identity, Refused};
-use crate::{SetupError, key};
+use verifier::Verifier;
+
+mod verifier;
 
 /// What `broker.conf` says of tokens.
 #[derive(Clone, Debug, Default)]
@@ -30,8 +32,8 @@ pub struct TokenSetup {
 /// Checks tokens.
 #[derive(Clone)]
 pub struct Tokens {
-    key: DecodingKey,
-    algorithms: Vec<Algorithm>,
+    verifier: Verifier,
+    clock_skew_seconds: u64,
     role_claim: String,
     audience: Option<(String, String)>,
 }
@@ -42,39 +44,34 @@ impl Tokens {
     /// # Errors
     /// [`SetupError`].
     pub fn new(setup: &TokenSetup) -> Result<Self, SetupError> {
-        let (key, algorithms) = match (&setup.secret_key, &setup.public_key) {
-            (Some(secret), _) => {
-                let secret = key::read("tokenSecretKey", secret)?;
-                let key = DecodingKey::from_secret(&secret);
-                let key = key.map_err(|error| SetupError::invalid("tokenSecretKey", error))?;
-                (key, vec![Algorithm::HS256, Algorithm::HS384, Algorithm::HS512])
-            }
+        let verifier = match (&setup.secret_key, &setup.public_key) {
+            (Some(secret), _) => Verifier::from_secret_key(secret)?,
             (None, Some(public)) => {
-                let algorithm = setup.public_algorithm.as_deref().unwrap_or("RS256");
-                let algorithm: Algorithm = algorithm.parse().map_err(|_| {
-                    SetupError::invalid(
-                        "tokenPublicAlg",
-                        format!("{algorithm} is none of RS256, ES256, PS256 and their like"),
-                    )
-                })?;
-                let pem = pem(key::read("tokenPublicKey", public)?);
-                let key = match algorithm {
-                    Algorithm::ES256 | Algorithm::ES384 => DecodingKey::from_ec_pem(&pem),
-                    _ => DecodingKey::from_rsa_pem(&pem),
-                };
-                (key.map_err(|error| SetupError::invalid("tokenPublicKey", error))?, vec![algorithm])
+                Verifier::from_public_key(public, setup.public_algorithm.as_deref().unwrap_or("RS256"))?
             }
             (None, None) => {
-                return Err(SetupError::invalid("tokenSecretKey", "tokens need it, or tokenPublicKey"));
+                return Err(SetupError::invalid(
+                    "tokenSecretKey",
+                    "token authentication requires this key or tokenPublicKey",
+                ));
             }
         };
+        if setup.audience_claim.is_some() && setup.audience.is_none() {
+            return Err(SetupError::invalid("tokenAudience", "required when tokenAudienceClaim is set"));
+        }
         let audience_claim = setup.audience_claim.clone().unwrap_or_else(|| "aud".to_owned());
         Ok(Self {
-            key,
-            algorithms,
+            verifier,
+            clock_skew_seconds: 0,
             role_claim: setup.role_claim.clone().unwrap_or_else(|| "sub".to_owned()),
             audience: setup.audience.clone().map(|audience| (audience_claim, audience)),
         })
+    }
+
+    /// Tolerates a difference of `skew` between the issuer's clock and the caller's.
+    #[must_use]
+    pub fn with_clock_skew(self, skew: Duration) -> Self {
+        Self { clock_skew_seconds: skew.as_secs(), ..self }
     }
 
     /// Who presents `token` at `now`, in seconds since 1970.
@@ -82,21 +79,13 @@ impl Tokens {
     /// # Errors
     /// [`Refused`] with what is wrong with it.
     pub fn check(&self, token: &[u8], now: u64) -> Result<Identity, Refused> {
-        let wrong = |error: jsonwebtoken::errors::Error| Refused::new(format!("the token is not valid: {error}"));
-        let algorithm = decode_header(token).map_err(wrong)?.alg;
-        if !self.algorithms.contains(&algorithm) {
-            return Err(Refused::new(format!("the token is signed with {algorithm:?}, which is not taken")));
-        }
-        let mut validation = Validation::new(algorithm);
-        validation.required_spec_claims.clear();
-        // Times are compared with the caller's clock, and audiences may be under another name.
-        (validation.validate_exp, validation.validate_nbf, validation.validate_aud) = (false, false, false);
-        let claims: Map<String, Value> = decode(token, &self.key, &validation).map_err(wrong)?.claims;
-        let expires = seconds(&claims, "exp")?;
+        // The Go client sends a token file as it is, including the final newline.
+        let claims = self.verifier.verify(token.trim_ascii())?;
+        let expires = seconds(&claims, "exp")?.map(|expires| expires.saturating_add(self.clock_skew_seconds));
         if expires.is_some_and(|expires| expires <= now) {
             return Err(Refused::new("the token has expired"));
         }
-        if seconds(&claims, "nbf")?.is_some_and(|begins| begins > now) {
+        if seconds(&claims, "nbf")?.is_some_and(|begins| begins > now.saturating_add(self.clock_skew_seconds)) {
             return Err(Refused::new("the token is not valid yet"));
         }
         if let Some((claim, audience)) = &self.audience
@@ -129,16 +118,10 @@ fn texts(value: Option<&Value>) -> impl Iterator<Item = &str> {
     value.into_iter().chain(list).filter_map(Value::as_str)
 }
 
-/// A public key as PEM; Pulsar's tools write the bare DER.
-fn pem(key: Vec<u8>) -> Vec<u8> {
-    if key.starts_with(b"-----BEGIN") {
-        return key;
-    }
-    format!("-----BEGIN PUBLIC KEY-----\n{}\n-----END PUBLIC KEY-----\n", STANDARD.encode(key)).into_bytes()
-}
-
 #[cfg(test)]
 mod tests {
+    use base64::Engine;
+    use base64::engine::general_purpose::STANDARD;
     use jsonwebtoken::{EncodingKey, Header, encode};
     use serde_json::json;
 
@@ -171,6 +154,29 @@ mod tests {
         let mut forged = valid.into_bytes();
         *forged.last_mut().unwrap() ^= 4;
         assert!(tokens.check(&forged, 0).is_err());
+    }
+
+    #[test]
+    fn trailing_newline_is_ignored() {
+        let line = token(&json!({ "sub": "me" })) + "\r\n";
+        assert_eq!(&*tokens(|_| {}).check(line.as_bytes(), 0).unwrap().role, "me");
+    }
+
+    #[test]
+    fn clock_skew_extends_validity_at_both_ends() {
+        let tokens = tokens(|_| {}).with_clock_skew(Duration::from_secs(5));
+        let token = token(&json!({ "sub": "me", "nbf": 100, "exp": 200 }));
+        assert_eq!(
+            [94, 95, 204, 205].map(|now| tokens.check(token.as_bytes(), now).is_ok()),
+            [false, true, true, false]
+        );
+    }
+
+    #[test]
+    fn audience_claim_requires_an_audience() {
+        let (secret_key, audience_claim) = (Some("data:,key".into()), Some("aud".into()));
+        let error = Tokens::new(&TokenSetup { secret_key, audience_claim, ..TokenSetup::default() }).err().unwrap();
+        assert!(error.to_string().starts_with("tokenAudience:"), "{error}");
     }
 
     #[test]

@@ -1,8 +1,11 @@
 //! Authentication and TLS as the settings have them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use plerion_auth::{Authenticator, ClientFiles, Login, Passwords, ServerTls, SetupError, TlsFiles, TokenSetup, Tokens};
+use plerion_auth::{
+    Authenticator, ClientFiles, Login, Passwords, ServerTls, SetupError, TlsFiles, TlsPolicy, TokenSetup, Tokens,
+};
 use plerion_config::{AuthenticationProvider as Provider, ClientAuthentication, Settings};
 
 /// What broker and REST interface speak over TLS, as clients may ask for it.
@@ -12,7 +15,10 @@ const PROTOCOLS: [&str; 1] = ["http/1.1"];
 pub(crate) struct Security {
     /// `None` where nobody is asked.
     pub(crate) authenticator: Option<Authenticator>,
+    /// For the binary protocol.
     pub(crate) tls: Option<ServerTls>,
+    /// For HTTPS.
+    pub(crate) web_tls: Option<ServerTls>,
 }
 
 impl Security {
@@ -30,6 +36,7 @@ impl Security {
                     audience_claim: security.token_audience_claim.clone(),
                     audience: security.token_audience.clone(),
                 })
+                .map(|tokens| tokens.with_clock_skew(security.token_clock_skew.unwrap_or_default()))
             };
             let passwords = || Passwords::read(security.passwords.as_deref().unwrap_or_default());
             Ok(Authenticator {
@@ -39,20 +46,41 @@ impl Security {
                 anonymous: security.anonymous.as_deref().map(Into::into),
             })
         };
-        let tls = match (&security.certificate, &security.key) {
-            (Some(certificate), Some(key)) => {
-                let files = TlsFiles {
-                    certificate: certificate.clone(),
-                    key: key.clone(),
-                    trust: security.trust.clone(),
-                    requires_client: security.requires_client_certificate,
-                    refresh: security.certificate_refresh,
-                };
-                Some(ServerTls::read(files, &PROTOCOLS, now)?)
-            }
-            _ => None,
-        };
-        Ok(Self { authenticator: security.authenticates.then(authenticator).transpose()?, tls })
+        let (tls, web_tls) = read_tls(settings, now)?.unzip();
+        Ok(Self { authenticator: security.authenticates.then(authenticator).transpose()?, tls, web_tls })
+    }
+}
+
+/// Reads the TLS configurations of the binary protocol and of HTTPS, if a certificate is configured.
+fn read_tls(settings: &Settings, now: Duration) -> Result<Option<(ServerTls, ServerTls)>, SetupError> {
+    let security = &settings.security;
+    let Some((certificate, key)) = security.certificate.clone().zip(security.key.clone()) else { return Ok(None) };
+    let files = TlsFiles {
+        certificate,
+        key,
+        trust: security.trust.clone(),
+        requires_client: security.requires_client_certificate,
+        refresh: security.certificate_refresh,
+    };
+    let binary = TlsPolicy::default()
+        .with_versions("tlsProtocols", security.tls_protocols.as_ref())?
+        .with_ciphers("tlsCiphers", security.tls_ciphers.as_ref())?;
+    let web = TlsPolicy::default()
+        .with_versions("webServiceTlsProtocols", security.web_tls_protocols.as_ref())?
+        .with_ciphers("webServiceTlsCiphers", security.web_tls_ciphers.as_ref())?;
+    if settings.links.tls && !binary.allows_tls13() {
+        let why = "connections between brokers require TLS 1.3, which tlsProtocols or tlsCiphers excludes".to_owned();
+        return Err(SetupError::Invalid { key: "brokerClientTlsEnabled", why });
+    }
+    let read = |policy| ServerTls::with_policy(files.clone(), policy, &PROTOCOLS, now);
+    Ok(Some((read(binary)?, read(web)?)))
+}
+
+impl crate::Handle {
+    /// Returns the TLS configuration for the next HTTPS connection, or `None` if the broker has no certificate.
+    pub fn web_tls(&self) -> Option<Arc<rustls::ServerConfig>> {
+        let core = self.core();
+        Some(core.security.web_tls.as_ref()?.current(core.clock.monotonic()))
     }
 }
 

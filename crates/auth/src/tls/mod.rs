@@ -1,9 +1,11 @@
 //! Certificates and keys: of listeners, and of the connections that a broker makes.
 
 mod client;
+mod policy;
 mod server;
 
 pub use client::ClientFiles;
+pub use policy::TlsPolicy;
 pub use server::{ServerTls, TlsFiles};
 
 use rustls::RootCertStore;

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use rustls::ServerConfig;
 use rustls::server::WebPkiClientVerifier;
 
-use super::{certificates, private_key, roots};
+use super::{TlsPolicy, certificates, private_key, roots};
 use crate::SetupError;
 
 /// What `broker.conf` says of TLS.
@@ -28,6 +28,7 @@ pub struct TlsFiles {
 /// What listeners need for TLS, read anew now and then.
 pub struct ServerTls {
     files: TlsFiles,
+    policy: TlsPolicy,
     protocols: Vec<Vec<u8>>,
     /// With when it was read, by the caller's clock.
     current: Mutex<(Arc<ServerConfig>, Duration)>,
@@ -40,9 +41,22 @@ impl ServerTls {
     /// # Errors
     /// [`SetupError`].
     pub fn read(files: TlsFiles, protocols: &[&str], now: Duration) -> Result<Self, SetupError> {
+        Self::with_policy(files, TlsPolicy::default(), protocols, now)
+    }
+
+    /// Like [`read`](Self::read), but accepts only the versions and cipher suites of `policy`.
+    ///
+    /// # Errors
+    /// [`SetupError`].
+    pub fn with_policy(
+        files: TlsFiles,
+        policy: TlsPolicy,
+        protocols: &[&str],
+        now: Duration,
+    ) -> Result<Self, SetupError> {
         let protocols: Vec<_> = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
-        let config = configure(&files, &protocols)?;
-        Ok(Self { files, protocols, current: Mutex::new((config, now)) })
+        let config = configure(&files, &policy, &protocols)?;
+        Ok(Self { files, policy, protocols, current: Mutex::new((config, now)) })
     }
 
     /// What the next connection is to use. Files that have become unreadable are reported, and the last good ones used.
@@ -50,7 +64,7 @@ impl ServerTls {
         let mut current = self.current.lock();
         if !self.files.refresh.is_zero() && now.saturating_sub(current.1) >= self.files.refresh {
             current.1 = now;
-            match configure(&self.files, &self.protocols) {
+            match configure(&self.files, &self.policy, &self.protocols) {
                 Ok(config) => current.0 = config,
                 Err(error) => tracing::error!(%error, "the certificate that was there before is used on"),
             }
@@ -59,10 +73,10 @@ impl ServerTls {
     }
 }
 
-fn configure(files: &TlsFiles, protocols: &[Vec<u8>]) -> Result<Arc<ServerConfig>, SetupError> {
+fn configure(files: &TlsFiles, policy: &TlsPolicy, protocols: &[Vec<u8>]) -> Result<Arc<ServerConfig>, SetupError> {
     let chain = certificates("tlsCertificateFilePath", &files.certificate)?;
     let key = private_key("tlsKeyFilePath", &files.key)?;
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let provider = Arc::new(policy.provider());
     let invalid = |error: rustls::Error| SetupError::invalid("tlsCertificateFilePath", error);
     let builder = ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
     let builder = builder.map_err(invalid)?;
