@@ -44,6 +44,9 @@ pub(crate) async fn partitions(core: &Arc<Core>, name: &TopicName, may_create: b
         return Err(Failure::no_topic(String::new()));
     }
     let partitions = policy.partitions;
+    if let Some(max) = core.settings.current().topics.max_partitions.filter(|max| partitions > *max) {
+        return Err(Failure::not_allowed(format!("Number of partitions should be less than or equal to {max}")));
+    }
     core.check_room(name, partitions).await?;
     match core.resources.topics().create_partitioned(name, partitions, Default::default()).await {
         Ok(()) => Ok(partitions),

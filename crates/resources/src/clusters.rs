@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::json::null_is_default;
+use crate::limits::{MAX_ENTITY_NAME_BYTES, check_name_length};
 use crate::names::check_entity;
 use crate::rows::Row;
 use crate::{Error, Result};
@@ -73,6 +74,7 @@ impl Clusters {
 
     /// Adds a cluster.
     pub async fn create(&self, cluster: &str, data: &ClusterData) -> Result<()> {
+        check_name_length("Cluster", cluster, MAX_ENTITY_NAME_BYTES)?;
         self.row(cluster)?.create(data).await
     }
 
@@ -118,7 +120,13 @@ impl Clusters {
 
     /// Creates or replaces a failure domain.
     pub async fn set_failure_domain(&self, cluster: &str, domain: &str, data: &FailureDomain) -> Result<()> {
-        self.domain_row(cluster, domain)?.upsert(|_| Ok(data.clone())).await.map(drop)
+        let decide = |current: Option<FailureDomain>| {
+            if current.is_none() {
+                check_name_length("Failure domain", domain, MAX_ENTITY_NAME_BYTES)?;
+            }
+            Ok(data.clone())
+        };
+        self.domain_row(cluster, domain)?.upsert(decide).await.map(drop)
     }
 
     /// Deletes a failure domain.

@@ -10,6 +10,7 @@ mod bundles;
 mod clusters;
 mod error;
 mod json;
+pub mod limits;
 pub mod names;
 mod namespaces;
 pub mod policies;

@@ -2,6 +2,7 @@
 
 use plerion_metadata::SharedMetadataStore;
 
+use crate::limits::{MAX_ENTITY_NAME_BYTES, check_name_length};
 use crate::names::NamespaceName;
 use crate::policies::{LocalPolicies, Policies};
 use crate::rows::{Row, Versioned};
@@ -38,6 +39,7 @@ impl Namespaces {
     /// Creates a namespace of an existing tenant. Bundles that are given by number are made equal; without any there
     /// is one.
     pub async fn create(&self, namespace: &NamespaceName, mut policies: Policies) -> Result<()> {
+        check_name_length("Namespace", namespace.local_name(), MAX_ENTITY_NAME_BYTES)?;
         let tenant = namespace.tenant();
         let tenant_path = format!("{}/{tenant}", tenants::ROOT);
         if !Row::new(&self.store, tenant_path, format!("tenant {tenant}")).exists().await? {

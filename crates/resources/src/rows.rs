@@ -5,12 +5,13 @@ use plerion_metadata::{Error as StoreError, Expect, PutOptions, Record, SharedMe
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::json::prune_deep_values;
 use crate::{Error, Result};
 
 /// Times a change is decided anew when others change the same row, before it is given up.
 const ATTEMPTS: usize = 64;
 
-/// Names read at a time when a directory is listed.
+/// Records read at a time in a scan.
 pub(crate) const PAGE: usize = 1_000;
 
 /// A stored value and the version it was read at.
@@ -48,7 +49,7 @@ impl<'a> Row<'a> {
     }
 
     /// Writes a row that is not there yet.
-    pub(crate) async fn create<T: Serialize>(&self, value: &T) -> Result<()> {
+    pub(crate) async fn create<T: Serialize + DeserializeOwned>(&self, value: &T) -> Result<()> {
         let bytes = self.encode(value)?;
         if self.put(bytes, Expect::Absent).await? {
             Ok(())
@@ -58,7 +59,7 @@ impl<'a> Row<'a> {
     }
 
     /// Replaces the row if it is still at `version`.
-    pub(crate) async fn replace<T: Serialize>(&self, value: &T, version: u64) -> Result<()> {
+    pub(crate) async fn replace<T: Serialize + DeserializeOwned>(&self, value: &T, version: u64) -> Result<()> {
         let bytes = self.encode(value)?;
         if self.put(bytes, Expect::Version(version)).await? {
             Ok(())
@@ -116,10 +117,6 @@ impl<'a> Row<'a> {
         self.store.children(&self.path).await.map_err(|error| self.error(error))
     }
 
-    pub(crate) async fn children_page(&self, after: Option<&str>, limit: usize) -> Result<Vec<String>> {
-        self.store.children_page(&self.path, after, limit).await.map_err(|error| self.error(error))
-    }
-
     /// Whether the write happened; false if the row was not as expected, which can be read then. An unknown outcome is read
     /// back, and the write is tried again if the row is still as expected.
     async fn put(&self, bytes: Bytes, expect: Expect) -> Result<bool> {
@@ -149,16 +146,18 @@ impl<'a> Row<'a> {
     }
 
     fn parse<T: DeserializeOwned>(&self, record: &Record) -> Result<Versioned<T>> {
-        match serde_json::from_slice(&record.value) {
+        let parsed = serde_json::from_slice(&record.value);
+        match parsed.or_else(|_| serde_json::from_slice(&prune_deep_values(&record.value))) {
             Ok(value) => Ok(Versioned { value, version: record.stat.version }),
             Err(error) => Err(Error::Corrupt { what: self.what.clone(), why: error.to_string() }),
         }
     }
 
-    fn encode<T: Serialize>(&self, value: &T) -> Result<Bytes> {
+    /// Serializes `value`, and rejects it unless it can be read back.
+    fn encode<T: Serialize + DeserializeOwned>(&self, value: &T) -> Result<Bytes> {
         serde_json::to_vec(value)
-            .map(Bytes::from)
-            .map_err(|error| Error::invalid(format!("{} cannot be written as JSON: {error}", self.what)))
+            .and_then(|bytes| serde_json::from_slice::<T>(&bytes).map(|_| Bytes::from(bytes)))
+            .map_err(|error| Error::invalid(format!("failed to serialize {}: {error}", self.what)))
     }
 
     fn error(&self, error: StoreError) -> Error {

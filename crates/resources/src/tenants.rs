@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::json::null_is_default;
+use crate::limits::{MAX_ENTITY_NAME_BYTES, check_name_length};
 use crate::names::check_entity;
 use crate::rows::Row;
 use crate::{Error, Result};
@@ -54,6 +55,7 @@ impl Tenants {
 
     /// Creates a tenant.
     pub async fn create(&self, tenant: &str, info: &TenantInfo) -> Result<()> {
+        check_name_length("Tenant", tenant, MAX_ENTITY_NAME_BYTES)?;
         self.row(tenant)?.create(info).await
     }
 

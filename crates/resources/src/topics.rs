@@ -8,8 +8,10 @@ use serde_json::{Map, Value};
 
 use crate::json::null_is_default;
 use crate::names::{Domain, NamespaceName, TopicName, url};
-use crate::rows::{PAGE, Row};
-use crate::{Error, Result};
+use crate::rows::Row;
+use crate::{Error, Result, limits};
+
+mod deletion;
 
 pub(crate) const PARTITIONED_ROOT: &str = "/admin/partitioned-topics";
 pub(crate) const POLICIES_ROOT: &str = "/admin/topic-policies";
@@ -61,6 +63,17 @@ impl Topics {
         Row::new(&self.store, format!("{LOGS_ROOT}/{}", topic.log_name()), format!("topic {topic}")).exists().await
     }
 
+    /// Checks that the topic's name is within the [`limits`] for a new topic, or that the topic already exists.
+    pub async fn check_name(&self, topic: &TopicName) -> Result<()> {
+        let Err(too_long) = limits::check_new_topic(topic) else { return Ok(()) };
+        match self.partitioned(&topic.base()).await? {
+            Some(_) if topic.is_partition() => Ok(()),
+            Some(found) => limits::check_partition_list(topic, found.partitions),
+            None if self.has_log(topic).await? => Ok(()),
+            None => Err(too_long.into()),
+        }
+    }
+
     /// The topic whose log's row is at `path`.
     pub fn of_log(path: &str) -> Option<TopicName> {
         let mut parts = path.strip_prefix(LOGS_ROOT)?.strip_prefix('/')?.split('/');
@@ -72,18 +85,10 @@ impl Topics {
     /// All topics of a namespace that have a log or are partitions of a partitioned topic, used yet or not; sorted.
     /// System topics are among them, see [`TopicName::is_system`].
     pub async fn list(&self, namespace: &NamespaceName, domain: Domain) -> Result<Vec<TopicName>> {
-        let mut topics = BTreeSet::new();
-        let row = self.directory(LOGS_ROOT, namespace, domain);
-        let mut after: Option<String> = None;
-        loop {
-            let page = row.children_page(after.as_deref(), PAGE).await?;
-            topics.extend(page.iter().filter_map(|name| of_row(namespace, domain, name)));
-            if page.len() < PAGE {
-                break;
-            }
-            after = page.into_iter().last();
-        }
+        let names = self.directory(LOGS_ROOT, namespace, domain).children().await?;
+        let mut topics: BTreeSet<_> = names.iter().filter_map(|name| of_row(namespace, domain, name)).collect();
         for (topic, partitioned) in self.list_partitioned(namespace, domain).await? {
+            limits::check_partition_list(&topic, partitioned.partitions)?;
             topics.extend(topic.partitions(0..partitioned.partitions));
         }
         Ok(topics.into_iter().collect())
@@ -123,6 +128,9 @@ impl Topics {
             return Err(Error::invalid("Number of partitions should be more than 0"));
         }
         refuse_too_many(partitions)?;
+        limits::check_new_topic(topic)?;
+        limits::check_partition_list(topic, partitions)?;
+        limits::check_properties(&properties)?;
         if topic.is_partition() {
             return Err(Error::invalid(format!("Partitioned Topic Name should not contain '-partition-': {topic}")));
         }
@@ -145,6 +153,9 @@ impl Topics {
                 let before = partitioned.partitions;
                 change(partitioned)?;
                 refuse_too_many(partitioned.partitions)?;
+                if partitioned.partitions > before {
+                    limits::check_partition_list(topic, partitioned.partitions)?;
+                }
                 if partitioned.partitions < before {
                     return Err(Error::invalid(format!(
                         "Number of partitions must not become smaller: {topic} has {before}"
@@ -159,6 +170,7 @@ impl Topics {
     pub async fn mark_deleted(&self, topic: &TopicName, deleted: bool) -> Result<PartitionedTopic> {
         let mark = |topic: &mut PartitionedTopic| {
             topic.deleted = deleted;
+            topic.other.remove(deletion::CLAIMED_AT);
             Ok(())
         };
         self.update_partitioned(topic, mark).await

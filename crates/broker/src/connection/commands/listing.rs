@@ -1,6 +1,7 @@
 //! GET_TOPICS_OF_NAMESPACE and the watching of topic lists.
 
 use plerion_auth::Operation;
+use plerion_resources::limits::{MAX_NAME_BYTES, check_name_length};
 use plerion_resources::names::NamespaceName;
 use plerion_resources::topic_list::{self, TopicPattern};
 use plerion_wire::ServerError;
@@ -14,6 +15,7 @@ use crate::failure::Failure;
 use crate::listing::{self, Kind};
 
 async fn namespace(caller: &Caller, name: &str) -> Result<NamespaceName, Failure> {
+    check_name_length("Namespace", name, MAX_NAME_BYTES)?;
     let namespace = name.parse::<NamespaceName>()?;
     caller.authorize(&Operation::ListTopics(&namespace)).await?;
     Ok(namespace)
