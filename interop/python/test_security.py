@@ -2,6 +2,8 @@
 
 import base64
 import os
+import socket
+import ssl
 import subprocess
 import time
 from pathlib import Path
@@ -13,6 +15,7 @@ import requests
 import trustme
 
 import certificates
+from broker import eventually
 from conftest import connect
 
 SECRET = b"0123456789abcdef0123456789abcdef"
@@ -52,6 +55,8 @@ def files(tmp_path_factory):
         "tlsCertificateFilePath": directory / "broker.pem",
         "tlsKeyFilePath": directory / "broker.key",
         "tlsTrustCertsFilePath": directory / "authority.pem",
+        "tlsCiphers": "TLS_AES_256_GCM_SHA384,TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384",
+        "webServiceTlsProtocols": "TLSv1.3",
         "authenticationEnabled": "true",
         "authenticationProviders": ",".join(provider + way for way in ("Token", "Basic", "Tls")),
         "authenticationRefreshCheckSeconds": 1,
@@ -189,3 +194,32 @@ def test_large_messages_pass_tls(files, room):
         assert message.data() == body
         consumer.acknowledge(message)
     client.close()
+
+
+def test_each_port_enforces_its_tls_versions_and_ciphers(files):
+    def handshake(port, version, ciphers="DEFAULT"):
+        context = ssl.create_default_context(cafile=files / "authority.pem")
+        context.minimum_version = context.maximum_version = version
+        context.set_ciphers(ciphers)
+        with context.wrap_socket(socket.create_connection(("127.0.0.1", port)), server_hostname="localhost") as stream:
+            return stream.cipher()[0]
+
+    assert handshake(16651, ssl.TLSVersion.TLSv1_2) == "ECDHE-ECDSA-AES256-GCM-SHA384"
+    assert handshake(18443, ssl.TLSVersion.TLSv1_3)
+    with pytest.raises((ssl.SSLError, ConnectionResetError)):
+        handshake(16651, ssl.TLSVersion.TLSv1_2, "ECDHE-ECDSA-AES128-GCM-SHA256")
+    with pytest.raises((ssl.SSLError, ConnectionResetError)):
+        handshake(18443, ssl.TLSVersion.TLSv1_2)
+
+
+def wait_for_log(files, *parts):
+    log = files / "broker" / "log"
+    eventually(lambda: any(all(part in line for part in parts) for line in log.read_text().splitlines()))
+
+
+def test_admin_changes_and_denials_are_logged(files, space):
+    grant(space, "audited", "produce")
+    wait_for_log(files, "admin_request", 'role="boss"', "client=127.0.0.1:", "permissions/audited", "status=204")
+    for tenant, status in [("acme", 401), ("absent", 404)]:
+        assert requests.get(f"{HTTP}/admin/v2/namespaces/{tenant}", headers=bearer("audited")).status_code == status
+        wait_for_log(files, "access_denied", 'role="audited"', f"namespaces/{tenant}")

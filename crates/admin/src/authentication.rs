@@ -15,6 +15,10 @@ use crate::app::App;
 use crate::patience::{Patient, Progress};
 use crate::refusal::Refusal;
 
+mod audit;
+
+pub(crate) use audit::AuditRecord;
+
 /// What everybody may ask, for whom a probe or a load balancer has no credentials.
 const OPEN: [&str; 4] = ["/status.html", "/status.json", "/admin/v2/brokers/health", "/admin/v2/brokers/ready"];
 const METRICS: &str = "/metrics";
@@ -56,22 +60,30 @@ pub(crate) async fn identify(State(app): State<Arc<App>>, mut request: Request, 
     let path = request.uri().path();
     let is_open =
         OPEN.contains(&path) || path.starts_with(METRICS) && !app.broker.settings().current().security.protects_metrics;
-    // Another broker has found out already.
-    if request.extensions().get::<Role>().is_none() && !is_open {
-        let peer = request.extensions().get::<ConnectInfo<Peer>>();
-        let certificate = peer.and_then(|ConnectInfo(peer)| peer.certificate.as_deref());
-        let text = |name: &str| request.headers().get(name).and_then(|value| value.to_str().ok());
-        match app.broker.identify(text("authorization"), certificate, text(ORIGINAL)) {
-            Ok((role, proxy)) => {
-                let extensions = request.extensions_mut();
-                extensions.insert(role);
-                proxy.map(|proxy| extensions.insert(Proxy(proxy)));
-            }
-            Err(refused) => {
-                tracing::info!(client = ?peer.map(|ConnectInfo(peer)| peer.address), %refused, "request refused");
-                return Refusal::new(StatusCode::UNAUTHORIZED, refused.to_string()).into_response();
-            }
-        }
+    // A relayed request was authenticated and audited by the broker that received it.
+    if is_open || request.extensions().get::<Role>().is_some() {
+        return next.run(request).await;
     }
-    next.run(request).await
+    let peer = request.extensions().get::<ConnectInfo<Peer>>();
+    let client = peer.map(|ConnectInfo(peer)| peer.address);
+    let certificate = peer.and_then(|ConnectInfo(peer)| peer.certificate.as_deref());
+    let [authorization, original] = ["authorization", ORIGINAL].map(|name| request.headers().get(name)?.to_str().ok());
+    let (role, proxy) = match app.broker.identify(authorization, certificate, original) {
+        Ok(principal) => principal,
+        Err(why) => {
+            let client = client.map(tracing::field::display);
+            tracing::info!(target: "plerion::audit", event = "authentication_failed", client, %why, "authentication failed");
+            return Refusal::new(StatusCode::UNAUTHORIZED, why.to_string()).into_response();
+        }
+    };
+    let audit = Arc::new(AuditRecord::new(&request, client, role.clone(), proxy.clone()));
+    let extensions = request.extensions_mut();
+    extensions.insert(Arc::clone(&audit));
+    extensions.insert(role);
+    if let Some(proxy) = proxy {
+        extensions.insert(Proxy(proxy));
+    }
+    let response = next.run(request).await;
+    audit.finish(response.status());
+    response
 }

@@ -13,6 +13,9 @@ use crate::refusal::Refusal;
 /// The longest body that is read: policies and schemas are far shorter. It is what axum stops at by itself.
 const LONGEST: u64 = 2 << 20;
 
+/// The deepest nesting of a JSON body. Stored records wrap bodies in further levels and must remain parseable.
+const MAX_DEPTH: usize = 32;
+
 /// A body read as JSON, whatever `Content-Type` says. An empty one is `null`.
 pub(crate) struct Body<T>(pub(crate) T);
 
@@ -22,8 +25,19 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Body<T> {
     async fn from_request(request: Request, _state: &S) -> Result<Self, Refusal> {
         let bytes = whole(request.into_body()).await?;
         let text = if bytes.trim_ascii().is_empty() { b"null" } else { &bytes[..] };
-        let read = serde_json::from_slice(text);
-        read.map(Self).map_err(|error| Refusal::malformed(format!("The body is not the JSON that is needed: {error}")))
+        let malformed = |error| Refusal::malformed(format!("Invalid JSON in the request body: {error}"));
+        if depth(&serde_json::from_slice(text).map_err(malformed)?) > MAX_DEPTH {
+            return Err(Refusal::malformed(format!("The request body is nested more than {MAX_DEPTH} levels deep")));
+        }
+        serde_json::from_slice(text).map(Self).map_err(malformed)
+    }
+}
+
+fn depth(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
+        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
+        _ => 0,
     }
 }
 
@@ -50,10 +64,13 @@ pub(crate) async fn whole(body: axum::body::Body) -> Result<bytes::Bytes, Refusa
     bytes.map_err(|rejection| Refusal::new(rejection.status(), rejection.body_text()))
 }
 
-/// The integer that `value` is, or that its text is: clients write `3` and `"3"`.
+/// The integer that `value` is, or that its text is: clients write `3`, `3.0` and `"3"`.
 pub(crate) fn integer(value: &Value) -> Option<i64> {
     match value {
-        Value::Number(number) => number.as_i64(),
+        Value::Number(number) => {
+            let is_whole = |float: &f64| float.fract() == 0.0 && float.abs() < i64::MAX as f64;
+            number.as_i64().or_else(|| number.as_f64().filter(is_whole).map(|float| float as i64))
+        }
         Value::String(text) => text.trim().parse().ok(),
         _ => None,
     }

@@ -7,7 +7,7 @@ use axum::{Json, Router};
 use serde::Serialize;
 
 use crate::app::App;
-use crate::permitted::{Permitted, Place};
+use crate::permitted::{Permitted, Topic};
 use crate::query::Parameters;
 use crate::refusal::Refusal;
 
@@ -34,7 +34,7 @@ struct Found {
     native_url: Option<String>,
 }
 
-async fn locate(at: Permitted<Place>, query: Parameters) -> Result<Json<Found>, Refusal> {
+async fn locate(at: Permitted<Topic>, query: Parameters) -> Result<Json<Found>, Refusal> {
     let found = at.broker.locate(&at.target.0, query.get("listenerName")).await?;
     let tls = found.broker_tls.unwrap_or_default();
     Ok(Json(Found {
@@ -48,6 +48,6 @@ async fn locate(at: Permitted<Place>, query: Parameters) -> Result<Json<Found>, 
 }
 
 /// The bundle a topic is in, as plain text.
-async fn bundle(at: Permitted<Place>) -> Result<String, Refusal> {
+async fn bundle(at: Permitted<Topic>) -> Result<String, Refusal> {
     Ok(at.broker.bundle(&at.target.0).await?.range.to_string())
 }

@@ -1,22 +1,26 @@
-//! What a caller may do, and to what.
+//! Authorization of REST requests: the extractor through which handlers reach the broker.
 
 use std::sync::Arc;
 
-use axum::extract::{FromRequestParts, RawPathParams};
-use axum::http::StatusCode;
+use axum::extract::{FromRequestParts, MatchedPath, RawPathParams};
+use axum::http::Method;
 use axum::http::request::Parts;
 use plerion_auth::{Operation, Role};
 use plerion_broker::Handle;
 use plerion_resources::names::{Domain, NamespaceName, TopicName};
 
 use crate::app::App;
-use crate::authentication::Proxy;
+use crate::authentication::{AuditRecord, Proxy};
 use crate::refusal::Refusal;
+use table::Permission;
+
+mod table;
 
 /// The values in a request's path, decoded.
 pub(crate) struct Params {
     values: Vec<(String, String)>,
-    domain: Option<Domain>,
+    /// The route that matched, such as `/admin/v2/tenants/{tenant}`.
+    route: Option<MatchedPath>,
 }
 
 impl Params {
@@ -36,83 +40,55 @@ impl Params {
             .map_err(|_| Refusal::invalid("Namespace name is not valid"))
     }
 
+    fn route(&self) -> &str {
+        self.route.as_ref().map_or("", MatchedPath::as_str)
+    }
+
     fn topic(&self) -> Result<TopicName, Refusal> {
-        let domain = match self.domain {
-            Some(domain) => domain,
-            None => self.get("domain").parse().map_err(|_| Refusal::not_found("No such topic domain"))?,
-        };
-        Ok(TopicName::new(domain, &self.namespace()?, self.get("topic"))?)
+        let in_domain = |domain| Ok(TopicName::new(domain, &self.namespace()?, self.get("topic"))?);
+        match self.route().split('/').nth(3) {
+            Some("persistent") => in_domain(Domain::Persistent),
+            Some("non-persistent") => in_domain(Domain::NonPersistent),
+            // Both domains and all partitions share one set of schemas.
+            Some("schemas") => in_domain(Domain::Persistent).map(|topic| topic.base()),
+            _ => in_domain(self.get("domain").parse().map_err(|_| Refusal::not_found("No such topic domain"))?),
+        }
     }
 }
 
-/// Something that is operated on: how it is named in a path, and which permission it needs.
+/// The resource that a request's path names. The permission does not depend on it, but on the route.
 pub(crate) trait Target: Sized + Send + Sync {
     fn of(params: &Params) -> Result<Self, Refusal>;
-    fn operation(&self) -> Operation<'_>;
 }
 
-macro_rules! targets {
-    ($($(#[$doc:meta])* $name:ident($of:ty): $read:expr => $operation:expr;)*) => {
-        $(
-            $(#[$doc])*
-            pub(crate) struct $name(pub(crate) $of);
+/// The cluster and its brokers.
+pub(crate) struct Cluster;
+pub(crate) struct Tenant(pub(crate) String);
+pub(crate) struct Namespace(pub(crate) NamespaceName);
+pub(crate) struct Topic(pub(crate) TopicName);
 
-            impl Target for $name {
-                fn of(params: &Params) -> Result<Self, Refusal> {
-                    let read: fn(&Params) -> Result<$of, Refusal> = $read;
-                    read(params).map(Self)
-                }
-
-                fn operation(&self) -> Operation<'_> {
-                    let operation: fn(&$of) -> Operation<'_> = $operation;
-                    operation(&self.0)
-                }
-            }
-        )*
-    };
+impl Target for Cluster {
+    fn of(_: &Params) -> Result<Self, Refusal> {
+        Ok(Self)
+    }
 }
 
-targets! {
-    /// The cluster and its brokers.
-    Cluster(()): |_| Ok(()) => |()| Operation::ManageCluster;
-    /// A tenant.
-    Tenant(String): |params| Ok(params.get("tenant").to_owned()) => |tenant| Operation::ManageTenant(tenant);
-    /// The list of a tenant's namespaces.
-    Namespaces(String): |params| Ok(params.get("tenant").to_owned()) => |tenant| Operation::ListNamespaces(tenant);
-    /// A namespace and its policies.
-    Namespace(NamespaceName): Params::namespace => |it| Operation::ManageNamespace(it);
-    /// The list of a namespace's topics.
-    Topics(NamespaceName): Params::namespace => |it| Operation::ListTopics(it);
-    /// A topic.
-    Topic(TopicName): Params::topic => |it| Operation::ManageTopic(it);
-    /// A topic that is looked at.
-    Watched(TopicName): Params::topic => |it| Operation::Lookup(it);
-    /// A topic, of which only its place is asked for.
-    Place(TopicName): Params::topic => |it| Operation::Lookup(it);
-    /// The schemas of a topic.
-    Schemas(TopicName): schemas_of => |it| Operation::Schema(it);
-    /// The schemas of a topic that gets one more, as from a producer.
-    GrowingSchemas(TopicName): schemas_of => |it| Operation::Produce(it);
-    /// The schemas of a topic in the hands of its administrator.
-    ManagedSchemas(TopicName): schemas_of => |it| Operation::ManageTopic(it);
-}
-
-/// A subscription of a topic.
-pub(crate) struct Subscribed(pub(crate) TopicName, String);
-
-impl Target for Subscribed {
+impl Target for Tenant {
     fn of(params: &Params) -> Result<Self, Refusal> {
-        Ok(Self(params.topic()?, params.get("subscription").to_owned()))
-    }
-
-    fn operation(&self) -> Operation<'_> {
-        Operation::Consume(&self.0, &self.1)
+        Ok(Self(params.get("tenant").to_owned()))
     }
 }
 
-/// Schemas are the same for topics of both domains, and for all partitions.
-fn schemas_of(params: &Params) -> Result<TopicName, Refusal> {
-    Ok(TopicName::new(Domain::Persistent, &params.namespace()?, params.get("topic"))?.base())
+impl Target for Namespace {
+    fn of(params: &Params) -> Result<Self, Refusal> {
+        params.namespace().map(Self)
+    }
+}
+
+impl Target for Topic {
+    fn of(params: &Params) -> Result<Self, Refusal> {
+        params.topic().map(Self)
+    }
 }
 
 /// A broker in the hands of somebody who may do to the target what the request asks for. There is no other way for a
@@ -124,6 +100,7 @@ pub(crate) struct Permitted<T> {
     /// Who asks.
     pub(crate) role: Role,
     proxy: Option<Proxy>,
+    audit: Option<Arc<AuditRecord>>,
 }
 
 impl<T> Permitted<T> {
@@ -138,7 +115,33 @@ impl<T> Permitted<T> {
         if self.broker.allows(&self.role, proxy, operation).await? {
             return Ok(());
         }
-        Err(Refusal::new(StatusCode::UNAUTHORIZED, operation.refusal()))
+        if let Some(audit) = &self.audit {
+            audit.deny();
+        }
+        Err(self.broker.denial(operation).await.into())
+    }
+
+    async fn require_permission(&self, permission: Permission) -> Result<(), Refusal> {
+        let params = &self.params;
+        let (tenant, subscription) = (params.get("tenant"), params.get("subscription"));
+        let operation = match permission {
+            Permission::Authenticated => return Ok(()),
+            Permission::UseNamespace => Operation::ListTopics(&params.namespace()?),
+            Permission::ConsumeNamespace => {
+                // `*` stands for a topic without grants of its own. Handlers also check each subscription they change.
+                Operation::Consume(&TopicName::new(Domain::Persistent, &params.namespace()?, "*")?, subscription)
+            }
+            Permission::UseTopic => Operation::Lookup(&params.topic()?),
+            Permission::ReadSchema => Operation::Schema(&params.topic()?),
+            Permission::Produce => Operation::Produce(&params.topic()?),
+            Permission::Consume => Operation::Consume(&params.topic()?, subscription),
+            Permission::TopicAdmin => Operation::ManageTopic(&params.topic()?),
+            Permission::NamespaceAdmin => Operation::ManageNamespace(&params.namespace()?),
+            Permission::TenantAdmin => Operation::ListNamespaces(tenant),
+            Permission::ChangeTenant => Operation::ManageTenant(tenant),
+            Permission::Superuser => Operation::ManageCluster,
+        };
+        self.require(&operation).await
     }
 }
 
@@ -149,15 +152,23 @@ impl<T: Target> FromRequestParts<Arc<App>> for Permitted<T> {
         let raw = RawPathParams::from_request_parts(parts, app).await;
         let raw = raw.map_err(|_| Refusal::malformed("The path is not UTF-8 once decoded"))?;
         let values = raw.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        let params = Params { values, domain: parts.extensions.get().copied() };
+        let params = Params { values, route: parts.extensions.get().cloned() };
+        let permission = table::required(&parts.method, params.route(), params.get("policy"));
         let permitted = Self {
             broker: app.broker.clone(),
             target: T::of(&params)?,
             params,
             role: parts.extensions.get().cloned().unwrap_or_default(),
             proxy: parts.extensions.get().cloned(),
+            audit: parts.extensions.get().cloned(),
         };
-        permitted.require(&permitted.target.operation()).await?;
+        permitted.require_permission(permission).await?;
+        // These methods may store something under the topic's name.
+        if matches!(parts.method, Method::PUT | Method::POST)
+            && let Ok(topic) = permitted.params.topic()
+        {
+            app.broker.resources().topics().check_name(&topic).await?;
+        }
         Ok(permitted)
     }
 }

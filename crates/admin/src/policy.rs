@@ -11,14 +11,22 @@ use serde_json::{Value, json};
 use crate::body::integer;
 use crate::refusal::Refusal;
 
+mod objects;
 pub(crate) mod quota;
+
+pub(crate) use objects::{BOOKIE_AFFINITY, DELAYED_DELIVERY, ENTRY_FILTERS, OFFLOAD};
+
+/// The same limit as for `managedLedgerDefaultEnsembleSize`.
+const MAX_ENSEMBLE_SIZE: i32 = 64;
 
 /// Which values a policy takes.
 pub(crate) enum Shape {
     /// A boolean.
     Flag,
-    /// An integer from 0.
+    /// A 32-bit integer from 0.
     Count,
+    /// A 64-bit integer from 0.
+    Size,
     /// An integer.
     Integer,
     /// One of these texts.
@@ -62,9 +70,12 @@ impl Shape {
                 Value::String(text) if text == "true" || text == "false" => Ok(json!(text == "true")),
                 _ => Err(needs("true or false")),
             },
-            Self::Count | Self::Integer => match integer(&value) {
+            Self::Count | Self::Size | Self::Integer => match integer(&value) {
                 None => Err(needs("an integer")),
-                Some(number) if number < 0 && matches!(self, Self::Count) => Err(Refusal::invalid(negative(name))),
+                Some(number) if number < 0 && !matches!(self, Self::Integer) => Err(Refusal::invalid(negative(name))),
+                Some(number) if number > i64::from(i32::MAX) && matches!(self, Self::Count) => {
+                    Err(Refusal::invalid(format!("{name} must be at most {}", i32::MAX)))
+                }
                 Some(number) => Ok(json!(number)),
             },
             Self::Text => {
@@ -106,10 +117,6 @@ fn plain<T: DeserializeOwned + Serialize>(value: Value) -> Result<Value, Refusal
     typed::<T>(value).map(|(_, written)| written)
 }
 
-/// Any JSON object, kept as it is.
-pub(crate) const ANY_OBJECT: Shape = Shape::Object(|value| {
-    if value.is_object() { Ok(value) } else { Err(Refusal::malformed("The value must be a JSON object")) }
-});
 pub(crate) const DISPATCH_RATE: Shape = Shape::Object(plain::<DispatchRate>);
 pub(crate) const SUBSCRIBE_RATE: Shape = Shape::Object(plain::<SubscribeRate>);
 pub(crate) const PUBLISH_RATE: Shape = Shape::Object(plain::<PublishRate>);
@@ -138,6 +145,9 @@ pub(crate) const PERSISTENCE: Shape = Shape::Object(|value| {
         return Err(Refusal::malformed(format!(
             "Bookkeeper Ensemble ({ensemble}) >= WriteQuorum ({write}) >= AckQuorum ({ack}) > 0 must hold"
         )));
+    }
+    if ensemble > MAX_ENSEMBLE_SIZE {
+        return Err(Refusal::malformed(format!("bookkeeperEnsemble must be at most {MAX_ENSEMBLE_SIZE}")));
     }
     if read.managed_ledger_max_mark_delete_rate < 0.0 {
         return Err(Refusal::malformed("managedLedgerMaxMarkDeleteRate must be 0 or more"));

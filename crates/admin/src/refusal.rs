@@ -117,6 +117,7 @@ impl From<plerion_metadata::Error> for Refusal {
     fn from(error: plerion_metadata::Error) -> Self {
         let status = match &error {
             plerion_metadata::Error::NotFound { .. } => StatusCode::NOT_FOUND,
+            plerion_metadata::Error::ValueTooLarge { .. } => StatusCode::PRECONDITION_FAILED,
             error if error.is_conflict() => StatusCode::SERVICE_UNAVAILABLE,
             plerion_metadata::Error::Unavailable { .. } | plerion_metadata::Error::Closed => {
                 StatusCode::SERVICE_UNAVAILABLE

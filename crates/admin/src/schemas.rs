@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::app::App;
 use crate::body::Body;
-use crate::permitted::{GrowingSchemas, ManagedSchemas, Permitted, Schemas};
+use crate::permitted::{Permitted, Topic};
 use crate::query::Parameters;
 use crate::refusal::Refusal;
 
@@ -81,25 +81,25 @@ fn found(stored: Option<StoredSchema>) -> Result<Json<Shown>, Refusal> {
     stored.and_then(shown).map(Json).ok_or_else(|| Refusal::not_found("Schema not found"))
 }
 
-async fn latest(at: Permitted<Schemas>) -> Result<Json<Shown>, Refusal> {
+async fn latest(at: Permitted<Topic>) -> Result<Json<Shown>, Refusal> {
     found(at.broker.resources().schemas().latest(&at.target.0).await?)
 }
 
-async fn one(at: Permitted<Schemas>) -> Result<Json<Shown>, Refusal> {
+async fn one(at: Permitted<Topic>) -> Result<Json<Shown>, Refusal> {
     let text = at.params.get("version");
     let version =
         text.parse().map_err(|_| Refusal::malformed(format!("'{text}' is no version: it must be a number")))?;
     found(at.broker.resources().schemas().get(&at.target.0, version).await?)
 }
 
-async fn all(at: Permitted<Schemas>) -> Result<Json<Value>, Refusal> {
+async fn all(at: Permitted<Topic>) -> Result<Json<Value>, Refusal> {
     let all = at.broker.resources().schemas().list(&at.target.0).await?;
     let all: Vec<_> = all.into_iter().filter_map(shown).collect();
     Ok(Json(json!({ "getSchemaResponses": all })))
 }
 
 /// Registers a schema by the rules that hold for those of producers.
-async fn add(at: Permitted<GrowingSchemas>, Body(posted): Body<Posted>) -> Result<Json<Value>, Refusal> {
+async fn add(at: Permitted<Topic>, Body(posted): Body<Posted>) -> Result<Json<Value>, Refusal> {
     let schema = posted.schema(at.broker.clock().wall_ms())?;
     if !at.broker.resources().namespaces().exists(at.target.0.namespace()).await? {
         return Err(Refusal::not_found("Namespace not found"));
@@ -111,7 +111,7 @@ async fn add(at: Permitted<GrowingSchemas>, Body(posted): Body<Posted>) -> Resul
 /// Deletes the schemas: none counts any more, though messages that were written with one can still be read. The
 /// deletion takes a version number itself; -1 if there was nothing to delete. With `?force=true` nothing is left of them, and
 /// versions begin at 0 again.
-async fn delete(at: Permitted<ManagedSchemas>, query: Parameters) -> Result<Json<Value>, Refusal> {
+async fn delete(at: Permitted<Topic>, query: Parameters) -> Result<Json<Value>, Refusal> {
     let schemas = at.broker.resources().schemas();
     if query.flag("force") {
         schemas.purge(&at.target.0).await?;
@@ -121,7 +121,7 @@ async fn delete(at: Permitted<ManagedSchemas>, query: Parameters) -> Result<Json
 }
 
 /// The version a schema has; -1 if it is none of the topic's.
-async fn version(at: Permitted<Schemas>, Body(posted): Body<Posted>) -> Result<Json<Value>, Refusal> {
+async fn version(at: Permitted<Topic>, Body(posted): Body<Posted>) -> Result<Json<Value>, Refusal> {
     let schema = posted.schema(0)?;
     let found = at.broker.resources().schemas().find(&at.target.0, &schema).await?;
     Ok(Json(version_or_none(found)))
@@ -133,7 +133,7 @@ fn version_or_none(version: Option<u64>) -> Value {
 }
 
 /// Whether a schema could be registered.
-async fn compatibility(at: Permitted<ManagedSchemas>, Body(posted): Body<Posted>) -> Result<Json<Value>, Refusal> {
+async fn compatibility(at: Permitted<Topic>, Body(posted): Body<Posted>) -> Result<Json<Value>, Refusal> {
     let schema = posted.schema(0)?;
     let strategy = at.broker.schema_strategy(&at.target.0).await?;
     let versions = at.broker.resources().schemas().list(&at.target.0).await?;

@@ -7,8 +7,8 @@ use axum::routing::{delete, get, post, put};
 use futures::StreamExt;
 use futures::stream;
 use plerion_broker::Handle;
-use plerion_resources::PartitionedTopic;
 use plerion_resources::names::TopicName;
+use plerion_resources::{PartitionedTopic, limits};
 
 use crate::app::App;
 use crate::refusal::Refusal;
@@ -96,7 +96,9 @@ fn absent(name: &TopicName) -> Refusal {
 
 /// How many partitions a topic has, or `None` if it is not partitioned.
 async fn partition_count(broker: &Handle, name: &TopicName) -> Result<Option<u32>, Refusal> {
-    Ok(broker.resources().topics().partitioned(name).await?.map(|partitioned| partitioned.partitions))
+    let Some(topic) = broker.resources().topics().partitioned(name).await? else { return Ok(None) };
+    limits::check_partition_list(name, topic.partitions)?;
+    Ok(Some(topic.partitions))
 }
 
 /// How a topic is partitioned, or `None` if it is not, or is being deleted.

@@ -6,6 +6,7 @@ use std::sync::{Arc, LazyLock};
 use plerion_auth::{Grants, Operation, Role, Rules};
 use plerion_config::LiveSettings;
 use plerion_resources::policies::Policies;
+use plerion_wire::ServerError;
 
 use crate::core::Core;
 use crate::failure::Failure;
@@ -86,5 +87,18 @@ impl Core {
             grants.policies = policies;
         }
         Ok(may(&grants))
+    }
+}
+
+impl crate::Handle {
+    /// Returns the error for an operation that was denied. As in Pulsar, that is "not found" if the tenant does not exist.
+    pub async fn denial(&self, operation: &Operation<'_>) -> Failure {
+        if let Some(tenant) = operation.tenant()
+            && !matches!(operation, Operation::ManageTenant(_))
+            && self.resources().tenants().exists(tenant).await == Ok(false)
+        {
+            return Failure::no_topic("Tenant does not exist");
+        }
+        Failure::new(ServerError::AuthorizationError, operation.refusal())
     }
 }

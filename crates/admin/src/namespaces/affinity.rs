@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use plerion_resources::limits::{MAX_ENTITY_NAME_BYTES, check_name_length};
 use plerion_resources::names::NamespaceName;
 use plerion_resources::policies::LocalPolicies;
 use serde_json::Value;
@@ -39,6 +40,7 @@ pub(super) async fn set(at: Permitted<Namespace>, Text(group): Text) -> Done {
     if group.trim().is_empty() {
         return Err(Refusal::invalid("antiAffinityGroup can't be empty"));
     }
+    check_name_length("Anti-affinity group", &group, MAX_ENTITY_NAME_BYTES)?;
     change(&at, |policies| policies.namespace_anti_affinity_group = Some(group.clone())).await
 }
 
@@ -75,6 +77,7 @@ pub(super) async fn bookies(at: Permitted<Namespace>) -> Result<Json<Value>, Ref
 }
 
 pub(super) async fn set_bookies(at: Permitted<Namespace>, Body(group): Body<Value>) -> Done {
+    let group = crate::policy::BOOKIE_AFFINITY.check("bookieAffinity", group)?;
     change(&at, |policies| policies.bookie_affinity_group = Some(group.clone()).filter(|group| !group.is_null())).await
 }
 

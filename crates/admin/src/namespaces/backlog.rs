@@ -1,6 +1,7 @@
 //! Skipping the backlog and deleting subscriptions in all topics of a namespace, or of one of its bundles.
 
 use axum::http::{Method, StatusCode};
+use plerion_auth::Operation;
 use plerion_broker::TopicKind;
 use plerion_placement::bundle::{BundleRange, Bundles};
 use plerion_resources::names::{TopicName, url};
@@ -39,6 +40,7 @@ fn unless_absent(outcome: Result<(), Refusal>) -> Result<(), Refusal> {
 
 pub(super) async fn clear(at: Permitted<Namespace>) -> Done {
     let subscription = at.params.get("subscription");
+    let mut targets = Vec::new();
     for topic in topics(&at).await? {
         let names = at.broker.subscriptions(&topic).await;
         let names = match relay::or_ask(names, at.by(), &topic, (&Method::GET, "/subscriptions")).await {
@@ -48,11 +50,16 @@ pub(super) async fn clear(at: Permitted<Namespace>) -> Done {
                 continue;
             }
         };
-        for name in names.iter().filter(|name| subscription.is_empty() || *name == subscription) {
-            let skipped = at.broker.skip(&topic, name, None).await;
-            let rest = format!("/subscription/{}/skip_all", url::encode(name));
-            unless_absent(relay::or_ask(skipped, at.by(), &topic, (&Method::POST, &rest)).await)?;
+        for name in names.into_iter().filter(|name| subscription.is_empty() || name == subscription) {
+            // Nothing is cleared if any subscription is reserved for other roles.
+            at.require(&Operation::Consume(&topic, &name)).await?;
+            targets.push((topic.clone(), name));
         }
+    }
+    for (topic, name) in targets {
+        let skipped = at.broker.skip(&topic, &name, None).await;
+        let rest = format!("/subscription/{}/skip_all", url::encode(&name));
+        unless_absent(relay::or_ask(skipped, at.by(), &topic, (&Method::POST, &rest)).await)?;
     }
     DONE
 }
@@ -61,6 +68,7 @@ pub(super) async fn unsubscribe(at: Permitted<Namespace>) -> Done {
     let subscription = at.params.get("subscription");
     let rest = format!("/subscription/{}", url::encode(subscription));
     for topic in topics(&at).await? {
+        at.require(&Operation::Consume(&topic, subscription)).await?;
         let deleted = at.broker.delete_subscription(&topic, subscription, false).await;
         unless_absent(relay::or_ask(deleted, at.by(), &topic, (&Method::DELETE, &rest)).await)?;
     }

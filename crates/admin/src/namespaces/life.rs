@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::app::{DONE, Done};
 use crate::body::Body;
-use crate::permitted::{self, Namespace, Namespaces, Permitted};
+use crate::permitted::{Namespace, Permitted, Tenant};
 use crate::policy::quota;
 use crate::query::Parameters;
 use crate::refusal::Refusal;
@@ -40,7 +40,7 @@ pub(super) async fn update(
     Ok(broker.policies_changed(namespace).await?)
 }
 
-pub(super) async fn list(at: Permitted<Namespaces>) -> Result<Json<Vec<String>>, Refusal> {
+pub(super) async fn list(at: Permitted<Tenant>) -> Result<Json<Vec<String>>, Refusal> {
     let tenant = &at.target.0;
     let resources = at.broker.resources();
     if !resources.tenants().exists(tenant).await? {
@@ -77,7 +77,7 @@ pub(super) async fn create(at: Permitted<Namespace>, query: Parameters, Body(giv
     let (broker, namespace) = (&at.broker, &at.target.0);
     let settings = broker.settings().current();
     let resources = broker.resources();
-    let mut policies = read_policies(given)?;
+    let mut policies = read_policies(broker, given)?;
     if let Some(count) = query.get("bundles") {
         let count = count.parse().map_err(|_| Refusal::malformed("bundles must be a number"))?;
         policies.bundles = Some(BundlesData { boundaries: Vec::new(), num_bundles: count });
@@ -109,7 +109,7 @@ pub(super) async fn create(at: Permitted<Namespace>, query: Parameters, Body(giv
 }
 
 /// The policies in a body: none, policies themselves, or only bundles.
-fn read_policies(mut given: Value) -> Result<Policies, Refusal> {
+fn read_policies(broker: &Handle, mut given: Value) -> Result<Policies, Refusal> {
     if given.is_null() {
         return Ok(Policies::default());
     }
@@ -117,12 +117,18 @@ fn read_policies(mut given: Value) -> Result<Policies, Refusal> {
         let bundles = serde_json::from_value(given).map_err(|error| Refusal::malformed(error.to_string()))?;
         return Ok(Policies { bundles: Some(bundles), ..Policies::default() });
     }
-    if let Some(quotas) = given.get_mut("backlog_quota_map").and_then(Value::as_object_mut) {
-        for quota in quotas.values_mut() {
-            *quota = quota::normalized(quota)?;
-        }
+    let fields = given.as_object_mut().ok_or_else(|| Refusal::malformed("Policies must be a JSON object"))?;
+    super::policies::check_all(broker, fields)?;
+    let policies: Policies =
+        serde_json::from_value(given).map_err(|error| Refusal::malformed(format!("Invalid policies: {error}")))?;
+    if policies.deleted {
+        return Err(Refusal::invalid("deleted must be false for a new namespace"));
     }
-    serde_json::from_value(given).map_err(|error| Refusal::malformed(format!("Invalid policies: {error}")))
+    let grants = &policies.auth_policies;
+    for actions in grants.topic_auth.values().chain([&grants.namespace_auth]).flat_map(|roles| roles.values()) {
+        super::checked_actions(Some(actions.clone()))?;
+    }
+    Ok(policies)
 }
 
 pub(super) async fn delete(at: Permitted<Namespace>, query: Parameters) -> Done {
@@ -197,7 +203,7 @@ fn absent_is_fine(failure: plerion_broker::Failure) -> Result<(), plerion_broker
 }
 
 /// The full names of the topics, partitions and all. Without a mode those that keep messages.
-pub(super) async fn topics(at: Permitted<permitted::Topics>, query: Parameters) -> Result<Json<Vec<String>>, Refusal> {
+pub(super) async fn topics(at: Permitted<Namespace>, query: Parameters) -> Result<Json<Vec<String>>, Refusal> {
     let kind = match query.get("mode").map(str::to_ascii_uppercase).as_deref() {
         None | Some("" | "PERSISTENT") => TopicKind::Persistent,
         Some("NON_PERSISTENT") => TopicKind::NonPersistent,

@@ -29,7 +29,7 @@ async fn change(at: &Permitted<Namespace>, mut change: impl FnMut(&mut AuthPolic
         change(&mut policies.auth_policies);
         Ok(())
     };
-    life::updated(at.broker.resources().namespaces().update(&at.target.0, update).await)?;
+    life::update(&at.broker, &at.target.0, update).await?;
     DONE
 }
 

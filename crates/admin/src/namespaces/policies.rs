@@ -4,9 +4,9 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use plerion_broker::Handle;
-use plerion_resources::Error;
 use plerion_resources::names::NamespaceName;
 use plerion_resources::policies::Policies;
+use plerion_resources::{Error, MAX_PARTITIONS};
 use serde_json::{Map, Value, json};
 
 use super::{bundles, life};
@@ -50,6 +50,17 @@ impl Policy {
         Self { unset, ..self }
     }
 
+    /// Validates and normalizes a value of this policy.
+    fn check(&self, broker: &Handle, value: Value) -> Result<Value, Refusal> {
+        let value = self.shape.check(self.name, value)?;
+        let max = broker.settings().current().topics.max_partitions.unwrap_or(MAX_PARTITIONS).min(MAX_PARTITIONS);
+        if self.name == "autoTopicCreation" && value["defaultNumPartitions"].as_u64() > Some(max.into()) {
+            let reason = format!("Number of partitions should be less than or equal to {max}");
+            return Err(Refusal::new(StatusCode::NOT_ACCEPTABLE, reason));
+        }
+        Ok(value)
+    }
+
     fn find(name: &str) -> Result<&'static Self, Refusal> {
         let found = POLICIES.iter().find(|policy| policy.name == name);
         found.ok_or_else(|| Refusal::not_found(format!("There is no namespace policy called {name}")))
@@ -67,7 +78,7 @@ const POLICIES: &[Policy] = &[
     policy("autoTopicCreation", "autoTopicCreationOverride", policy::AUTO_TOPIC),
     policy("autoSubscriptionCreation", "autoSubscriptionCreationOverride", policy::AUTO_SUBSCRIPTION),
     policy("inactiveTopicPolicies", "inactive_topic_policies", policy::INACTIVE),
-    policy("delayedDelivery", "delayed_delivery_policies", policy::ANY_OBJECT),
+    policy("delayedDelivery", "delayed_delivery_policies", policy::DELAYED_DELIVERY),
     policy("encryptionRequired", "encryption_required", Shape::Flag),
     policy("schemaValidationEnforced", "schema_validation_enforced", Shape::Flag),
     policy("isAllowAutoUpdateSchema", "is_allow_auto_update_schema", Shape::Flag).or(Unset::Shown("true")),
@@ -101,21 +112,43 @@ const POLICIES: &[Policy] = &[
     policy("maxUnackedMessagesPerConsumer", "max_unacked_messages_per_consumer", Shape::Count),
     policy("maxUnackedMessagesPerSubscription", "max_unacked_messages_per_subscription", Shape::Count),
     policy("subscriptionExpirationTime", "subscription_expiration_time_minutes", Shape::Count),
-    policy("compactionThreshold", "compaction_threshold", Shape::Count),
+    policy("compactionThreshold", "compaction_threshold", Shape::Size),
     policy("offloadThreshold", "offload_threshold", Shape::Integer).or(Unset::Shown("-1")),
     policy("offloadThresholdInSeconds", "offload_threshold_in_seconds", Shape::Integer).or(Unset::Shown("-1")),
     policy("offloadDeletionLagMs", "offload_deletion_lag_ms", Shape::Integer),
-    policy("offloadPolicies", "offload_policies", policy::ANY_OBJECT),
+    policy("offloadPolicies", "offload_policies", policy::OFFLOAD),
     policy("subscriptionAuthMode", "subscription_auth_mode", Shape::OneOf(&["None", "Prefix"]))
         .or(Unset::Shown("\"None\"")),
     policy("subscriptionTypesEnabled", "subscription_types_enabled", Shape::SomeOf(policy::SUBSCRIPTION_TYPES))
         .or(Unset::Shown("[]")),
     policy("allowedClusters", "allowed_clusters", Shape::Texts).or(Unset::Shown("[]")),
     policy("resourcegroup", "resource_group_name", Shape::Text),
-    policy("entryFilters", "entryFilters", policy::ANY_OBJECT),
+    policy("entryFilters", "entryFilters", policy::ENTRY_FILTERS),
     policy("dispatcherPauseOnAckStatePersistent", "dispatcherPauseOnAckStatePersistentEnabled", Shape::Flag)
         .or(Unset::Shown("false")),
 ];
+
+/// Validates the policies of a new namespace by the same rules as when each is set on its own.
+pub(super) fn check_all(broker: &Handle, given: &mut Map<String, Value>) -> Result<(), Refusal> {
+    // Clients without optional fields send empty strings for what is not set.
+    given.retain(|_, value| value.as_str() != Some(""));
+    for policy in POLICIES {
+        let values = match given.get_mut(policy.key) {
+            Some(Value::Object(clusters)) if policy.by_cluster => clusters.values_mut().collect(),
+            value => Vec::from_iter(value),
+        };
+        for value in values {
+            *value = policy.check(broker, value.take())?;
+        }
+    }
+    for (kind, value) in given.get_mut("backlog_quota_map").and_then(Value::as_object_mut).into_iter().flatten() {
+        if !quota::TYPES.contains(&kind.as_str()) {
+            return Err(Refusal::malformed(format!("backlog_quota_map has the unknown quota type {kind}")));
+        }
+        *value = quota::normalized(value)?;
+    }
+    Ok(())
+}
 
 pub(super) async fn read(at: Permitted<Namespace>) -> Result<Response, Refusal> {
     let policy = Policy::find(at.params.get("policy"))?;
@@ -133,7 +166,7 @@ pub(super) async fn read(at: Permitted<Namespace>) -> Result<Response, Refusal> 
 
 pub(super) async fn set(at: Permitted<Namespace>, Body(value): Body<Value>) -> Done {
     let policy = Policy::find(at.params.get("policy"))?;
-    let value = policy.shape.check(policy.name, value)?;
+    let value = policy.check(&at.broker, value)?;
     store(&at.broker, &at.target.0, policy, value).await
 }
 

@@ -6,7 +6,7 @@ use crate::body::integer;
 use crate::query::Parameters;
 use crate::refusal::Refusal;
 
-const TYPES: [&str; 2] = ["destination_storage", "message_age"];
+pub(crate) const TYPES: [&str; 2] = ["destination_storage", "message_age"];
 const POLICIES: [&str; 3] = ["producer_request_hold", "producer_exception", "consumer_backlog_eviction"];
 
 /// The type a request is about.
@@ -29,6 +29,9 @@ pub(crate) fn normalized(quota: &Value) -> Result<Value, Refusal> {
     };
     let size = limit("limitSize")?.or(limit("limit")?).unwrap_or(-1);
     let time = limit("limitTime")?.unwrap_or(-1);
+    if i32::try_from(time).is_err() {
+        return Err(Refusal::malformed(format!("limitTime must be a 32-bit integer, not {time}")));
+    }
     let mut stored = Map::from_iter([("limitSize".to_owned(), json!(size)), ("limitTime".to_owned(), json!(time))]);
     match quota.get("policy") {
         None | Some(Value::Null) => {}

@@ -12,12 +12,12 @@ use super::subscriptions::{names, not_found};
 use super::{combined, for_each, partition_count, parts, position};
 use crate::app::{DONE, Done};
 use crate::body::Body;
-use crate::permitted::{Permitted, Subscribed, Watched};
+use crate::permitted::{Permitted, Topic};
 use crate::refusal::Refusal;
 use crate::relay;
 
 /// Moves the subscription, in every partition, to `target`. Where other brokers serve them, `path` and `body` ask for the same.
-async fn seek(at: &Permitted<Subscribed>, target: Target, path: &str, body: &Value) -> Done {
+async fn seek(at: &Permitted<Topic>, target: Target, path: &str, body: &Value) -> Done {
     let (broker, name, wanted, by) = (&at.broker, &at.target.0, at.params.get("subscription"), at.by());
     let (target, rest) = (&target, &format!("/subscription/{}/{path}", url::encode(wanted)));
     let parts = parts(broker, name).await?;
@@ -29,14 +29,14 @@ async fn seek(at: &Permitted<Subscribed>, target: Target, path: &str, body: &Val
     DONE
 }
 
-pub(super) async fn reset_to_time(at: Permitted<Subscribed>) -> Done {
+pub(super) async fn reset_to_time(at: Permitted<Topic>) -> Done {
     let time: i64 = at.params.number("time")?;
     let target = Target::Time(u64::try_from(time).unwrap_or(0));
     seek(&at, target, &format!("resetcursor/{time}"), &Value::Null).await
 }
 
 /// To a message, or after it where the body says that it is excluded.
-pub(super) async fn reset(at: Permitted<Subscribed>, Body(body): Body<Value>) -> Done {
+pub(super) async fn reset(at: Permitted<Topic>, Body(body): Body<Value>) -> Done {
     let excluded = body.get("isExcluded").and_then(Value::as_bool).unwrap_or(false);
     let Some((position, batch)) = position::read(body.clone())? else {
         return Err(Refusal::malformed("The message id to go on at is missing"));
@@ -64,7 +64,7 @@ pub(super) async fn reset(at: Permitted<Subscribed>, Body(body): Body<Value>) ->
 }
 
 /// How many messages an entry holds.
-async fn batch_size(at: &Permitted<Subscribed>, position: Position) -> Result<usize, Refusal> {
+async fn batch_size(at: &Permitted<Topic>, position: Position) -> Result<usize, Refusal> {
     let found = at.broker.entry(&at.target.0, position).await?;
     let unreadable = || Refusal::invalid(format!("The entry at {position} cannot be read"));
     let payload = Payload::parse(&found.entry).map_err(|_| unreadable())?;
@@ -81,7 +81,7 @@ fn remaining(first: usize, size: usize) -> Vec<i64> {
     bits
 }
 
-pub(super) async fn skip(at: Permitted<Subscribed>) -> Done {
+pub(super) async fn skip(at: Permitted<Topic>) -> Done {
     let (broker, name, wanted) = (&at.broker, &at.target.0, at.params.get("subscription"));
     let count = u64::try_from(at.params.number::<i64>("count")?)
         .map_err(|_| Refusal::invalid("The count must be 0 or more"))?;
@@ -93,7 +93,7 @@ pub(super) async fn skip(at: Permitted<Subscribed>) -> Done {
     DONE
 }
 
-pub(super) async fn skip_all(at: Permitted<Subscribed>) -> Done {
+pub(super) async fn skip_all(at: Permitted<Topic>) -> Done {
     let (broker, name, wanted) = (&at.broker, &at.target.0, at.params.get("subscription"));
     let parts = parts(broker, name).await?;
     let skipped = for_each(&parts, |part| async move { broker.skip(&part, wanted, None).await });
@@ -102,7 +102,7 @@ pub(super) async fn skip_all(at: Permitted<Subscribed>) -> Done {
 }
 
 /// Counts old messages as acknowledged.
-pub(super) async fn expire(at: Permitted<Subscribed>) -> Done {
+pub(super) async fn expire(at: Permitted<Topic>) -> Done {
     let wanted = at.params.get("subscription");
     let expired = expire_in(&at, &at.target.0, Some(wanted)).await;
     expired.map_err(|refusal| refusal.or_not_found(&not_found(wanted, at.target.0.as_str())))?;
@@ -110,7 +110,7 @@ pub(super) async fn expire(at: Permitted<Subscribed>) -> Done {
 }
 
 /// Counts old messages as acknowledged in all subscriptions, for whoever may use each of them: some may be reserved for others.
-pub(super) async fn expire_all(at: Permitted<Watched>) -> Done {
+pub(super) async fn expire_all(at: Permitted<Topic>) -> Done {
     let name = &at.target.0;
     for subscription in names(&at.broker, name).await? {
         at.require(&Operation::Consume(name, &subscription)).await?;

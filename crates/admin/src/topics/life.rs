@@ -5,20 +5,21 @@ use std::collections::BTreeMap;
 use axum::http::{Method, StatusCode};
 use axum::{Extension, Json};
 use plerion_broker::TopicKind;
+use plerion_resources::limits::check_properties;
 use plerion_resources::names::Domain;
 
 use super::position::MessageId;
 use super::{for_each, partition_count, partitioned, require_single};
 use crate::app::{DONE, Done};
 use crate::body::Body;
-use crate::permitted::{Permitted, Topic, Topics};
+use crate::permitted::{Namespace, Permitted, Topic};
 use crate::query::Parameters;
 use crate::refusal::Refusal;
 use crate::relay;
 
 /// The full names of a namespace's topics, partitions and all; `?bundle=` is not looked at.
 pub(super) async fn list(
-    at: Permitted<Topics>,
+    at: Permitted<Namespace>,
     Extension(domain): Extension<Domain>,
 ) -> Result<Json<Vec<String>>, Refusal> {
     if !at.broker.resources().namespaces().exists(&at.target.0).await? {
@@ -58,6 +59,7 @@ pub(super) async fn create(at: Permitted<Topic>, Body(properties): Body<Option<B
         broker.open_topic(name).await?;
         return DONE;
     }
+    check_properties(properties.iter().flatten())?;
     broker.create_topic(name, properties.unwrap_or_default()).await?;
     DONE
 }

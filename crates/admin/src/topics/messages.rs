@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::position::MessageId;
 use super::{absent, partition_count};
-use crate::permitted::{Permitted, Subscribed, Topic};
+use crate::permitted::{Permitted, Topic};
 use crate::refusal::Refusal;
 
 async fn require_single(broker: &Handle, name: &TopicName) -> Result<(), Refusal> {
@@ -46,7 +46,7 @@ pub(super) async fn entry(at: Permitted<Topic>) -> Result<Response, Refusal> {
 }
 
 /// The nth unacknowledged message of a subscription, counted from 1.
-pub(super) async fn peek(at: Permitted<Subscribed>) -> Result<Response, Refusal> {
+pub(super) async fn peek(at: Permitted<Topic>) -> Result<Response, Refusal> {
     let nth: u64 = at.params.number("nth")?;
     if nth == 0 {
         return Err(Refusal::invalid("Messages are counted from 1"));

@@ -6,16 +6,17 @@ use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
 use axum::{Extension, Json};
+use futures::{StreamExt, stream};
 use plerion_broker::Handle;
 use plerion_resources::PartitionedTopic;
 use plerion_resources::names::{Domain, TopicName, url};
 use plerion_topic::Start;
 use serde_json::{Map, Value, json};
 
-use super::{for_each, partitioned};
+use super::{AT_A_TIME, for_each, partitioned};
 use crate::app::{DONE, Done};
 use crate::body::{Body, integer};
-use crate::permitted::{Permitted, Place, Topic, Topics};
+use crate::permitted::{Namespace, Permitted, Topic};
 use crate::query::Parameters;
 use crate::refusal::Refusal;
 use crate::relay;
@@ -27,7 +28,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// The full names of the partitioned topics themselves.
 pub(super) async fn list(
-    at: Permitted<Topics>,
+    at: Permitted<Namespace>,
     Extension(domain): Extension<Domain>,
 ) -> Result<Json<Vec<String>>, Refusal> {
     if !at.broker.resources().namespaces().exists(&at.target.0).await? {
@@ -39,7 +40,7 @@ pub(super) async fn list(
 
 /// How a topic is partitioned: 0 partitions if it is not. With `?checkAllowAutoCreation=true` one that is not there is
 /// made if that is how topics come into being.
-pub(super) async fn read(at: Permitted<Place>, query: Parameters) -> Result<Json<PartitionedTopic>, Refusal> {
+pub(super) async fn read(at: Permitted<Topic>, query: Parameters) -> Result<Json<PartitionedTopic>, Refusal> {
     let (broker, name) = (&at.broker, &at.target.0);
     if let Some(found) = broker.resources().topics().partitioned(name).await? {
         return Ok(Json(found));
@@ -57,11 +58,11 @@ pub(super) async fn read(at: Permitted<Place>, query: Parameters) -> Result<Json
 fn wanted(body: &Value) -> Result<(u32, BTreeMap<String, String>), Refusal> {
     let count = body.get("partitions").unwrap_or(body);
     let count = integer(count).ok_or_else(|| Refusal::malformed("The number of partitions is missing"))?;
-    let count = u32::try_from(count).ok().filter(|count| *count > 0);
-    let count = count.ok_or_else(|| {
-        let status = axum::http::StatusCode::NOT_ACCEPTABLE;
-        Refusal::new(status, "Number of partitions should be more than 0")
-    })?;
+    if count < 1 {
+        return Err(Refusal::new(StatusCode::NOT_ACCEPTABLE, "Number of partitions should be more than 0"));
+    }
+    // The limit on partitions rejects what does not fit.
+    let count = u32::try_from(count).unwrap_or(u32::MAX);
     let properties = match body.get("properties") {
         None | Some(Value::Null) => BTreeMap::new(),
         Some(given) => serde::Deserialize::deserialize(given)
@@ -235,27 +236,40 @@ async fn unmark(at: &Permitted<Topic>) {
     }
 }
 
-async fn delete_partitions(at: &Permitted<Topic>, count: u32, force: bool) -> Result<(), Refusal> {
-    let (broker, name, by) = (&at.broker, &at.target.0, at.by());
-    let parts: Vec<_> = name.partitions(0..count).collect();
-    let rest = &format!("?force={force}");
-    let deleted = for_each(&parts, |part| async move {
-        relay::or_ask(broker.delete_topic(&part, force).await, by, &part, (&Method::DELETE, rest)).await
-    });
-    for outcome in deleted.await {
-        outcome.or_else(|refusal| if refusal.status == StatusCode::NOT_FOUND { Ok(()) } else { Err(refusal) })?;
+/// Runs `work` for every partition and returns the first error. Memory use does not grow with `count`, so that a topic
+/// beyond today's limits can still be deleted.
+async fn for_each_partition<F>(name: &TopicName, count: u32, work: impl Fn(TopicName) -> F) -> Result<(), Refusal>
+where
+    F: Future<Output = Result<(), Refusal>>,
+{
+    let mut outcomes = stream::iter(name.partitions(0..count).map(work)).buffered(AT_A_TIME);
+    let mut result = Ok(());
+    while let Some(outcome) = outcomes.next().await {
+        result = result.and(outcome);
     }
-    Ok(())
+    result
+}
+
+async fn delete_partitions(at: &Permitted<Topic>, count: u32, force: bool) -> Result<(), Refusal> {
+    let rest = &format!("?force={force}");
+    let delete = |part| async move {
+        let deleted = at.broker.delete_topic(&part, force).await;
+        match relay::or_ask(deleted, at.by(), &part, (&Method::DELETE, rest)).await {
+            Err(refusal) if refusal.status == StatusCode::NOT_FOUND => Ok(()),
+            outcome => outcome,
+        }
+    };
+    for_each_partition(&at.target.0, count, delete).await
 }
 
 async fn refuse_in_use(at: &Permitted<Topic>, count: u32) -> Result<(), Refusal> {
-    let parts: Vec<_> = at.target.0.partitions(0..count).collect();
-    for stats in for_each(&parts, |part| async move { figures(at, &part).await }).await {
-        if is_in_use(&stats?.unwrap_or_default()) {
+    let check = |part| async move {
+        if is_in_use(&figures(at, &part).await?.unwrap_or_default()) {
             return Err(Refusal::invalid("Topic has active producers/subscriptions"));
         }
-    }
-    Ok(())
+        Ok(())
+    };
+    for_each_partition(&at.target.0, count, check).await
 }
 
 /// Whether a topic with these figures has clients.

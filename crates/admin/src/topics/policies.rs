@@ -68,9 +68,9 @@ const POLICIES: &[Policy] = &[
         "maxUnackedMessagesPerSubscription",
     ),
     policy("maxMessageSize", Shape::Count, "", ""),
-    policy("delayedDelivery", policy::ANY_OBJECT, "delayed_delivery_policies", ""),
+    policy("delayedDelivery", policy::DELAYED_DELIVERY, "delayed_delivery_policies", ""),
     policy("inactiveTopicPolicies", policy::INACTIVE, "inactive_topic_policies", ""),
-    policy("compactionThreshold", Shape::Count, "compaction_threshold", "brokerServiceCompactionThresholdInBytes"),
+    policy("compactionThreshold", Shape::Size, "compaction_threshold", "brokerServiceCompactionThresholdInBytes"),
     rate("dispatchRate", policy::DISPATCH_RATE, "topicDispatchRate"),
     rate("subscriptionDispatchRate", policy::DISPATCH_RATE, "subscriptionDispatchRate"),
     rate("replicatorDispatchRate", policy::DISPATCH_RATE, "replicatorDispatchRate"),
@@ -86,8 +86,8 @@ const POLICIES: &[Policy] = &[
     ),
     policy("schemaValidationEnforced", Shape::Flag, "schema_validation_enforced", "isSchemaValidationEnforced"),
     policy("subscriptionTypesEnabled", Shape::SomeOf(policy::SUBSCRIPTION_TYPES), "subscription_types_enabled", ""),
-    policy("offloadPolicies", policy::ANY_OBJECT, "offload_policies", ""),
-    policy("entryFilters", policy::ANY_OBJECT, "entryFilters", ""),
+    policy("offloadPolicies", policy::OFFLOAD, "offload_policies", ""),
+    policy("entryFilters", policy::ENTRY_FILTERS, "entryFilters", ""),
     policy("dispatcherPauseOnAckStatePersistent", Shape::Flag, "dispatcherPauseOnAckStatePersistentEnabled", ""),
 ];
 

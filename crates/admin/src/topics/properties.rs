@@ -6,6 +6,7 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use plerion_resources::PartitionedTopic;
+use plerion_resources::limits::check_properties;
 
 use super::{absent, partition_count, require_single};
 use crate::app::{DONE, Done};
@@ -53,6 +54,8 @@ pub(super) async fn read(at: Permitted<Topic>) -> Result<Response, Refusal> {
 /// Adds to what is there.
 pub(super) async fn add(at: Permitted<Topic>, Body(given): Body<Option<Properties>>) -> Done {
     let given = given.unwrap_or_default();
+    let kept = stored(&at).await?;
+    check_properties(kept.iter().filter(|(key, _)| !given.contains_key(*key)).chain(&given))?;
     change(&at, |properties| properties.extend(given.clone())).await
 }
 

@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::Json;
-use axum::extract::{Request, State};
+use axum::extract::{FromRequestParts, Request, State};
 use axum::http::{Method, StatusCode, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use plerion_auth::Role;
 use plerion_resources::names::TopicName;
 
 use super::{for_each, partition_count};
 use crate::app::App;
 use crate::authentication::Proxy;
+use crate::permitted::{Permitted, Topic};
 use crate::refusal::Refusal;
 use crate::{body, relay};
 
@@ -60,11 +60,12 @@ pub(crate) async fn to_partitions(State(app): State<Arc<App>>, request: Request,
     }
 }
 
-async fn each(app: &App, name: &TopicName, count: u32, rest: &str, request: Request) -> Result<Response, Refusal> {
-    let method = request.method().clone();
-    let role = request.extensions().get::<Role>().cloned().unwrap_or_default();
-    let proxy = request.extensions().get::<Proxy>().cloned();
-    let body = body::whole(request.into_body()).await?;
+async fn each(app: &Arc<App>, name: &TopicName, count: u32, rest: &str, request: Request) -> Result<Response, Refusal> {
+    let (mut head, body) = request.into_parts();
+    // The owners authorize each partition again; this keeps an unauthorized request from fanning out.
+    let role = Permitted::<Topic>::from_request_parts(&mut head, app).await?.role;
+    let (method, proxy) = (head.method, head.extensions.get::<Proxy>().cloned());
+    let body = body::whole(body).await?;
     let parts: Vec<_> = name.partitions(0..count).collect();
     let (by, proxy, method, body) = ((&app.broker, &role), proxy.as_ref(), &method, &body);
     let asked =

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::http::{Method, StatusCode};
 use plerion_broker::{Handle, InternalStats};
+use plerion_resources::limits::check_partition_list;
 use plerion_resources::names::TopicName;
 use serde_json::{Map, Value, json};
 
 use super::{absent, for_each, partition_count, require_single};
-use crate::permitted::{Permitted, Watched};
+use crate::permitted::{Permitted, Topic};
 use crate::query::Parameters;
 use crate::refusal::Refusal;
 use crate::relay;
@@ -61,7 +62,7 @@ const OF_CONSUMER: [(&str, i64); 4] = [
     ("drainingHashesUnackedMessages", 0),
 ];
 
-pub(super) async fn read(at: Permitted<Watched>, query: Parameters) -> Result<Json<Value>, Refusal> {
+pub(super) async fn read(at: Permitted<Topic>, query: Parameters) -> Result<Json<Value>, Refusal> {
     let (broker, name) = (&at.broker, &at.target.0);
     if partition_count(broker, name).await?.is_some() {
         return Err(absent(name));
@@ -104,11 +105,12 @@ fn add_constants(topic: &mut Value) {
 }
 
 /// The sums over the partitions, with `?perPartition=true` also those of each.
-pub(super) async fn partitioned(at: Permitted<Watched>, query: Parameters) -> Result<Json<Value>, Refusal> {
+pub(super) async fn partitioned(at: Permitted<Topic>, query: Parameters) -> Result<Json<Value>, Refusal> {
     let (broker, name) = (&at.broker, &at.target.0);
     let Some(metadata) = broker.resources().topics().partitioned(name).await? else {
         return Err(Refusal::not_found(format!("Partitioned Topic {name} not found")));
     };
+    check_partition_list(name, metadata.partitions)?;
     let parts: Vec<_> = name.partitions(0..metadata.partitions).collect();
     let (at, query) = (&at, &query);
     let all = for_each(&parts, |part| async move {
@@ -191,7 +193,7 @@ fn added(one: &Value, other: &Value) -> Value {
     }
 }
 
-pub(super) async fn internal(at: Permitted<Watched>) -> Result<Json<InternalStats>, Refusal> {
+pub(super) async fn internal(at: Permitted<Topic>) -> Result<Json<InternalStats>, Refusal> {
     let (broker, name) = (&at.broker, &at.target.0);
     if partition_count(broker, name).await?.is_some() {
         return Err(absent(name));
@@ -200,11 +202,12 @@ pub(super) async fn internal(at: Permitted<Watched>) -> Result<Json<InternalStat
     Ok(Json(broker.internal_stats(name).await?))
 }
 
-pub(super) async fn partitioned_internal(at: Permitted<Watched>) -> Result<Json<Value>, Refusal> {
+pub(super) async fn partitioned_internal(at: Permitted<Topic>) -> Result<Json<Value>, Refusal> {
     let (broker, name) = (&at.broker, &at.target.0);
     let Some(metadata) = broker.resources().topics().partitioned(name).await? else {
         return Err(Refusal::not_found(format!("Partitioned Topic {name} not found")));
     };
+    check_partition_list(name, metadata.partitions)?;
     let parts: Vec<_> = name.partitions(0..metadata.partitions).collect();
     let mut partitions = BTreeMap::new();
     let by = at.by();

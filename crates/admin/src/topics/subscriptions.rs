@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::Json;
 use axum::http::{Method, StatusCode};
 use plerion_broker::{Failure, Handle};
+use plerion_resources::limits::check_properties;
 use plerion_resources::names::{TopicName, subscription, url};
 use plerion_subscription::Position;
 use plerion_topic::Start;
@@ -13,12 +14,12 @@ use serde_json::Value;
 use super::{combined, for_each, parts, position};
 use crate::app::{DONE, Done};
 use crate::body::Body;
-use crate::permitted::{Permitted, Subscribed, Watched};
+use crate::permitted::{Permitted, Topic};
 use crate::query::Parameters;
 use crate::refusal::Refusal;
 use crate::relay;
 
-pub(super) async fn list(at: Permitted<Watched>) -> Result<Json<BTreeSet<String>>, Refusal> {
+pub(super) async fn list(at: Permitted<Topic>) -> Result<Json<BTreeSet<String>>, Refusal> {
     names(&at.broker, &at.target.0).await.map(Json)
 }
 
@@ -38,7 +39,7 @@ pub(super) async fn names(broker: &Handle, name: &TopicName) -> Result<BTreeSet<
 
 /// Makes a durable subscription that begins at the message in the body, or at the end. A topic that is not there is
 /// made as its namespace makes topics that are used, if it does.
-pub(super) async fn create(at: Permitted<Subscribed>, Body(body): Body<Value>) -> Done {
+pub(super) async fn create(at: Permitted<Topic>, Body(body): Body<Value>) -> Done {
     let (broker, name) = (&at.broker, &at.target.0);
     let wanted = at.params.get("subscription");
     subscription::check(wanted)?;
@@ -49,6 +50,7 @@ pub(super) async fn create(at: Permitted<Subscribed>, Body(body): Body<Value>) -
     let properties: Option<BTreeMap<String, String>> = serde_json::from_value(properties)
         .map_err(|error| Refusal::malformed(format!("Invalid subscription properties: {error}")))?;
     let properties = properties.unwrap_or_default();
+    check_properties(&properties)?;
     let start = match position::read(body.clone())? {
         None | Some((Position::LATEST, _)) => Start::Latest,
         Some((Position::EARLIEST, _)) => Start::Earliest,
@@ -72,7 +74,7 @@ pub(super) async fn create(at: Permitted<Subscribed>, Body(body): Body<Value>) -
     DONE
 }
 
-pub(super) async fn delete(at: Permitted<Subscribed>, query: Parameters) -> Done {
+pub(super) async fn delete(at: Permitted<Topic>, query: Parameters) -> Done {
     let (broker, name, wanted) = (&at.broker, &at.target.0, at.params.get("subscription"));
     let force = query.flag("force");
     let parts = parts(broker, name).await?;
@@ -86,7 +88,7 @@ pub(super) fn not_found(subscription: &str, topic: &str) -> String {
     format!("Subscription {subscription} not found for topic {topic}")
 }
 
-pub(super) async fn properties(at: Permitted<Subscribed>) -> Result<Json<BTreeMap<String, String>>, Refusal> {
+pub(super) async fn properties(at: Permitted<Topic>) -> Result<Json<BTreeMap<String, String>>, Refusal> {
     let (broker, name, wanted) = (&at.broker, &at.target.0, at.params.get("subscription"));
     let rest = format!("/subscription/{}/properties", url::encode(wanted));
     for part in parts(broker, name).await? {

@@ -26,7 +26,7 @@ async fn everything_but_being_alive_needs_a_permission() {
     let world = World::with(&[], refuse.clone()).await;
     let (topic, schemas) = ("/admin/v2/persistent/public/default/t", "/admin/v2/schemas/public/default/t");
     for (method, path, operation) in [
-        ("GET", "/admin/v2/clusters", "ManageCluster"),
+        ("GET", "/admin/v2/clusters/standalone", "ManageCluster"),
         ("DELETE", "/admin/v2/clusters/standalone", "ManageCluster"),
         ("GET", "/admin/v2/tenants", "ManageCluster"),
         ("PUT", "/admin/v2/tenants/public", "ManageTenant(\"public\")"),

@@ -60,7 +60,8 @@ fn identify(shard: &Shard, connection: &Connection, method: &str, data: &[u8]) -
 }
 
 fn refuse(connection: &Connection, code: ServerError, why: &str) -> Ended {
-    tracing::info!(client = %connection.address, why, "connection refused");
+    let client = &connection.address;
+    tracing::info!(target: "plerion::audit", event = "authentication_failed", %client, why, "authentication failed");
     connection.write(|buf| encode::error(NO_REQUEST, code, why, buf), Bytes::new());
     Ended::ByBroker
 }
