@@ -17,6 +17,7 @@ use crate::failure::Failure;
 use crate::namespaces::BundleName;
 use crate::shard::Shard;
 use crate::upkeep;
+use crate::upkeep::partitioned::{CLAIM_TIMEOUT, recover_deletions};
 
 /// The time between two rounds over all rows: how much later than in use a topic gives space back.
 const ROUND: Duration = Duration::from_secs(600);
@@ -29,7 +30,10 @@ const PAUSE: Duration = Duration::from_millis(2);
 
 /// Goes round for ever, the first time after half an interval: a broker that starts has enough to do.
 pub(crate) async fn run(core: Arc<Core>) {
-    tokio::time::sleep(ROUND / 2).await;
+    // An interrupted deletion blocks its topic, so it does not wait for the first round.
+    tokio::time::sleep(CLAIM_TIMEOUT).await;
+    recover_deletions(&core).await;
+    tokio::time::sleep(ROUND / 2 - CLAIM_TIMEOUT).await;
     loop {
         match round(&core).await {
             Ok(0) => {}
@@ -42,6 +46,7 @@ pub(crate) async fn run(core: Arc<Core>) {
 
 /// Visits every topic that has something to give, one after the other; how many there were.
 pub(crate) async fn round(core: &Arc<Core>) -> Result<usize, Failure> {
+    recover_deletions(core).await;
     visit_all(core, LOGS_ROOT, 1, None).await
 }
 
@@ -75,10 +80,10 @@ async fn visit_all(
         for (path, record) in page {
             if let Some(name) = Topics::of_log(&path) {
                 let is_due = match (read_row(&path, record.value), taken) {
-                    (Ok(None), _) => Ok(false),
-                    (Ok(Some(topic)), None) => is_due(core, &name, &topic).await,
-                    (Ok(Some(topic)), Some(taken)) => {
-                        Ok(topic.is_left_open() && taken.iter().any(|bundle| bundle.includes(&name)))
+                    (Ok(topic), None) => is_due(core, &name, topic.as_ref()).await,
+                    (Ok(topic), Some(taken)) => {
+                        let is_left_open = topic.is_some_and(|topic| !topic.is_empty() && topic.is_left_open());
+                        Ok(is_left_open && taken.iter().any(|bundle| bundle.includes(&name)))
                     }
                     (Err(failure), _) => Err(failure),
                 };
@@ -101,19 +106,23 @@ async fn visit_all(
     }
 }
 
-async fn is_due(core: &Core, name: &TopicName, topic: &Unattended) -> Result<bool, Failure> {
+async fn is_due(core: &Core, name: &TopicName, topic: Option<&Unattended>) -> Result<bool, Failure> {
     let (settings, overrides) = (core.settings.current(), core.overrides(name).await?);
+    let Some(topic) = topic.filter(|topic| !topic.is_empty()) else {
+        let is_kept = name.is_system() || topic.is_some_and(Unattended::is_compacted);
+        return Ok(!is_kept && upkeep::may_expire(topic.is_some_and(Unattended::has_cursors), &overrides, &settings));
+    };
     let ttl = upkeep::ttl(&overrides, &settings);
     Ok(topic.is_due(ttl, upkeep::retention(&overrides, &settings), core.clock.wall_ms()))
 }
 
-/// What a row says of its topic; `None` for one that keeps nothing.
+/// What a row says of its topic; `None` for an empty row.
 fn read_row(path: &str, row: Bytes) -> Result<Option<Unattended>, Failure> {
     if row.is_empty() {
         return Ok(None);
     }
     let topic = Unattended::read(path, row).map_err(plerion_topic::Error::from)?;
-    Ok((!topic.is_empty()).then_some(topic))
+    Ok(Some(topic))
 }
 
 /// Opens a topic that is not open, and closes it again unless it has to stay; `only_opens` leaves what is in it alone.

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use plerion_config::{InactiveTopicMode, Settings};
 use plerion_managed_log::Retention;
-use plerion_resources::Resources;
 use plerion_resources::names::TopicName;
 use plerion_topic::{InactiveTopics, Overrides, Topic};
 
 use crate::failure::Failure;
 use crate::shard::Shard;
+
+pub(crate) mod partitioned;
 
 /// How often the shard looks what is due.
 const TICK: Duration = Duration::from_secs(1);
@@ -18,8 +19,6 @@ const TICK: Duration = Duration::from_secs(1);
 const RATES: Duration = Duration::from_secs(10);
 /// How long a topic nobody uses stays in memory.
 const IDLE: Duration = Duration::from_secs(60);
-/// Before something is tried again that the metadata store did not take.
-const AGAIN: Duration = Duration::from_secs(1);
 /// How often producers that have gone are looked for within the time they are remembered.
 const PURGES: u32 = 3;
 /// How many topics are looked after before clients are served again: some ten µs of work.
@@ -159,53 +158,13 @@ async fn delete(shard: &Rc<Shard>, name: &TopicName) -> Result<(), Failure> {
     shard.delete(name, false).await?;
     tracing::info!(topic = %name, "inactive topic deleted");
     let forgets = shard.settings().topics.delete_inactive_partitioned && name.is_persistent() && name.is_partition();
-    if forgets { forget_partitioned(&shard.core.resources, &name.base()).await } else { Ok(()) }
-}
-
-/// Forgets a partitioned topic if no partition is left.
-async fn forget_partitioned(resources: &Resources, name: &TopicName) -> Result<(), Failure> {
-    let topics = resources.topics();
-    let Some(partitioned) = topics.partitioned(name).await? else { return Ok(()) };
-    if has_partitions(resources, name, partitioned.partitions).await? {
-        return Ok(());
-    }
-    // Clients that come back must not make a partition anew while this goes on.
-    let marked = topics.mark_deleted(name, true).await?;
-    let forget = async {
-        if has_partitions(resources, name, marked.partitions).await? {
-            return Err(Failure::busy(format!("{name} has partitions again")));
-        }
-        // Before there can be another topic of this name, which would lose its own.
-        resources.forget_topic(name).await?;
-        Ok(topics.delete_marked(name).await?)
-    };
-    let forgotten = forget.await;
-    if forgotten.is_err() {
-        // Nobody would come back to a topic that keeps its mark.
-        while let Err(error) = topics.mark_deleted(name, false).await {
-            if matches!(error, plerion_resources::Error::NotFound { .. }) {
-                break;
-            }
-            tracing::warn!(topic = %name, %error, "it takes no new partitions yet");
-            tokio::time::sleep(AGAIN).await;
-        }
-    }
-    forgotten
-}
-
-async fn has_partitions(resources: &Resources, name: &TopicName, count: u32) -> Result<bool, Failure> {
-    for partition in name.partitions(0..count) {
-        if resources.topics().has_log(&partition).await? {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    if forgets { partitioned::delete_if_empty(&shard.core, &name.base()).await } else { Ok(()) }
 }
 
 /// When a topic is deleted because nobody uses it.
-fn inactive(topic: &Topic, settings: &Settings) -> InactiveTopics {
+fn inactive(overrides: &Overrides, settings: &Settings) -> InactiveTopics {
     let rules = &settings.topics;
-    topic.overrides().inactive.unwrap_or_else(|| InactiveTopics {
+    overrides.inactive.unwrap_or_else(|| InactiveTopics {
         delete: rules.delete_inactive,
         mode: rules.delete_inactive_mode,
         after: rules.delete_inactive_after.unwrap_or(rules.delete_inactive_interval),
@@ -225,7 +184,7 @@ fn is_forgotten(topic: &Topic, rules: &InactiveTopics) -> bool {
 async fn retire(shard: &Rc<Shard>, topic: &Rc<Topic>) {
     let Some(idle) = topic.idle() else { return };
     let settings = shard.settings();
-    let rules = inactive(topic, &settings);
+    let rules = inactive(&topic.overrides(), &settings);
     // Messages that are to be kept for some time keep their topic for as long.
     let kept = match u64::try_from(retention(&topic.overrides(), &settings).minutes) {
         Ok(minutes) => idle < Duration::from_secs(60).saturating_mul(u32::try_from(minutes).unwrap_or(u32::MAX)),
@@ -272,5 +231,12 @@ pub(crate) async fn visit(shard: &Rc<Shard>, topic: &Rc<Topic>) -> Result<(), Fa
 fn awaits_deletion(topic: &Topic, settings: &Settings) -> bool {
     let is_empty = topic.log().is_some() && topic.last_position().is_none();
     let is_kept_for_ever = retention(&topic.overrides(), settings).minutes < 0;
-    is_empty && !is_kept_for_ever && is_forgotten(topic, &inactive(topic, settings))
+    is_empty && !is_kept_for_ever && is_forgotten(topic, &inactive(&topic.overrides(), settings))
+}
+
+/// Returns whether a closed, empty topic may be deleted for inactivity, and so has to be opened to measure its idle time.
+pub(crate) fn may_expire(has_subscriptions: bool, overrides: &Overrides, settings: &Settings) -> bool {
+    let rules = inactive(overrides, settings);
+    let is_kept_by_subscriptions = has_subscriptions && rules.mode == InactiveTopicMode::NoSubscriptions;
+    rules.delete && !is_kept_by_subscriptions && retention(overrides, settings).minutes >= 0
 }

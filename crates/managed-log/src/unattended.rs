@@ -63,6 +63,16 @@ impl Unattended {
         self.ledgers.is_empty()
     }
 
+    /// Returns whether the last checkpoint has cursors, or may have.
+    pub fn has_cursors(&self) -> bool {
+        !matches!(self.cursors, Cursors::None)
+    }
+
+    /// Returns whether the topic has been compacted.
+    pub fn is_compacted(&self) -> bool {
+        self.horizon.is_some()
+    }
+
     /// Whether a crash, or an owner that has not closed it, left a ledger open.
     pub fn is_left_open(&self) -> bool {
         self.left_open

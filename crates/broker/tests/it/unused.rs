@@ -15,6 +15,8 @@ use plerion_test_client::proto::{CommandProducer, CommandSubscribe, Schema, Serv
 
 use crate::support::{World, name, on_one_shard, producer, subscription};
 
+mod recovery;
+
 const TOPIC: &str = "persistent://public/default/unused";
 const KEPT: &str = "persistent://public/kept/unused";
 
