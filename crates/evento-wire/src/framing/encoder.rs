@@ -46,12 +46,17 @@ impl Encoder {
         if body.len() <= self.max_frame - FULL_HEADER_BYTES {
             return self.push_frame(&[FULL], body);
         }
+        self.push_chunk(Uuid::new_v4(), body, true);
+    }
+
+    /// Queues a non-empty part of a message that is not in memory as a whole. `last` ends the message.
+    pub fn push_chunk(&mut self, stream: Uuid, part: &Bytes, last: bool) {
         let mut header = [CHUNK; CHUNK_HEADER_BYTES - PREFIX_BYTES];
-        header[1..17].copy_from_slice(Uuid::new_v4().as_bytes());
-        let mut rest = body.clone();
+        header[1..17].copy_from_slice(stream.as_bytes());
+        let mut rest = part.clone();
         while !rest.is_empty() {
             let data = rest.split_to(rest.len().min(self.max_frame - CHUNK_HEADER_BYTES));
-            header[17] = u8::from(rest.is_empty());
+            header[17] = u8::from(last && rest.is_empty());
             self.push_frame(&header, &data);
         }
     }
