@@ -1,0 +1,162 @@
+//! Starting and stopping the bus thread.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use plerion_clock::SharedClock;
+use plerion_managed_log::records::Storage;
+use tokio::net::{TcpListener, TcpSocket};
+use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
+use tokio::sync::{Notify, mpsc, oneshot};
+
+use crate::config::{Config, Durability};
+use crate::facade::Facade;
+use crate::server::{Server, Snapshot};
+
+const LISTEN_BACKLOG: u32 = 4096;
+
+/// The reason why a bus did not start.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum StartError {
+    /// The address is in use or not available.
+    #[error("failed to bind the bus to {address}: {cause}")]
+    Bind {
+        /// The configured address.
+        address: SocketAddr,
+        /// The operating system's error.
+        cause: io::Error,
+    },
+    /// The thread or its runtime could not be created.
+    #[error("failed to start the bus thread: {0}")]
+    Thread(io::Error),
+}
+
+/// A bus and its thread. Dropping it stops the thread at once, as a crash would; see [`stop`](Self::stop).
+pub struct Bus {
+    config: Config,
+    facade: Facade,
+    snapshot: Arc<Mutex<Snapshot>>,
+    start: Arc<Notify>,
+    stop: oneshot::Sender<Duration>,
+    thread: BusThread,
+}
+
+impl Bus {
+    /// Binds the listener. Connections wait until [`serve`](Self::serve), so that local handlers can be installed first.
+    ///
+    /// # Errors
+    /// [`StartError`].
+    pub async fn bind(mut config: Config, clock: SharedClock, storage: Option<Storage>) -> Result<Self, StartError> {
+        let storage = storage.filter(|_| config.durability != Durability::Off);
+        if storage.is_none() {
+            config.durability = Durability::Off;
+        }
+        let ((command_sender, commands), (stop, stop_receiver)) = (mpsc::unbounded_channel(), oneshot::channel());
+        let (snapshot, start) = (Arc::default(), Arc::default());
+        let server = Server {
+            config: config.clone(),
+            clock,
+            storage,
+            snapshot: Arc::clone(&snapshot),
+            commands,
+            start: Arc::clone(&start),
+            stop: stop_receiver,
+        };
+        let (bound_sender, bound) = oneshot::channel();
+        let thread = BusThread::spawn(server, bound_sender).map_err(StartError::Thread)?;
+        config.address = bound.await.map_err(|error| StartError::Thread(io::Error::other(error)))??;
+        let facade = Facade::new(&config, command_sender, Arc::clone(&snapshot));
+        Ok(Self { config, facade, snapshot, start, stop, thread })
+    }
+
+    /// Starts accepting connections, after everything requested through the facade so far has taken effect.
+    pub fn serve(&self) {
+        let start = Arc::clone(&self.start);
+        self.facade.send(move |_| start.notify_one());
+        self.snapshot.lock().is_listening = true;
+
+        let Config { address, authentication, capacity, server_instance_id, durability, tls, .. } = &self.config;
+        let port = address.port();
+        match authentication.mode() {
+            Some(mode) => log_event!(info, "bus_auth_enabled", mode),
+            None if address.ip().is_loopback() => log_event!(info, "bus_auth_disabled"),
+            None => log_event!(warn, "bus_auth_disabled"),
+        }
+        log_event!(info, "bus_business_executor_configured", max = capacity.max_running, queue = capacity.queue);
+        log_event!(info, "server_started", port);
+        log_event!(info, "lifecycle_started", port);
+        log_event!(info, "bus_started", port, server_instance = server_instance_id, ?durability, tls = tls.is_some());
+    }
+
+    /// Returns the bound address.
+    pub fn local_addr(&self) -> SocketAddr {
+        self.config.address
+    }
+
+    /// Returns a handle for server-side consumers.
+    pub fn facade(&self) -> Facade {
+        self.facade.clone()
+    }
+
+    /// Refuses new requests, lets running ones finish until `deadline`, records the rest as indeterminate, and closes.
+    pub async fn stop(mut self, deadline: Duration) {
+        if self.stop.send(deadline).is_ok() {
+            let _ = (&mut self.thread.running).await;
+        }
+    }
+}
+
+struct BusThread {
+    handle: Option<JoinHandle<()>>,
+    /// Resolves when the thread ends; closing it ends the thread.
+    running: oneshot::Receiver<()>,
+}
+
+impl BusThread {
+    fn spawn(server: Server, bound: oneshot::Sender<Result<SocketAddr, StartError>>) -> io::Result<Self> {
+        let (mut owner, running) = oneshot::channel();
+        let logging = tracing::dispatcher::get_default(Clone::clone);
+        let handle = std::thread::Builder::new().name("bus".into()).spawn(move || {
+            let _logging = tracing::dispatcher::set_default(&logging);
+            let (runtime, listener, address) = match prepare(server.config.address) {
+                Ok(prepared) => prepared,
+                Err(error) => return drop(bound.send(Err(error))),
+            };
+            let _ = bound.send(Ok(address));
+            runtime.block_on(async {
+                tokio::select! {
+                    () = server.run(listener) => {}
+                    () = owner.closed() => {}
+                }
+            });
+        })?;
+        Ok(Self { handle: Some(handle), running })
+    }
+}
+
+impl Drop for BusThread {
+    fn drop(&mut self) {
+        self.running.close();
+        if self.handle.take().is_some_and(|handle| handle.join().is_err()) {
+            log_event!(error, "bus_thread_panicked");
+        }
+    }
+}
+
+fn prepare(address: SocketAddr) -> Result<(LocalRuntime, TcpListener, SocketAddr), StartError> {
+    let runtime = Builder::new_current_thread().enable_all().build_local(LocalOptions::default());
+    let runtime = runtime.map_err(StartError::Thread)?;
+    let listening = runtime.block_on(async {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        Ok((socket.local_addr()?, socket.listen(LISTEN_BACKLOG)?))
+    });
+    let (bound, listener) = listening.map_err(|cause| StartError::Bind { address, cause })?;
+    Ok((runtime, listener, bound))
+}

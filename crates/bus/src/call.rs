@@ -1,0 +1,82 @@
+//! Requests that the server itself sends to a node.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use plerion_evento_wire::{Failure, Response};
+use tokio::sync::mpsc;
+use uuid::Uuid;
+
+use crate::failure;
+
+/// The receiver of a [`Call`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// This instance, whether or not it is enabled.
+    Instance(String),
+    /// Any available node that has registered the payload type.
+    AnyHandler,
+}
+
+/// A request from the server. It is neither logged nor deduplicated.
+#[derive(Clone, Debug)]
+pub struct Call {
+    /// The correlation ID.
+    pub id: Uuid,
+    /// The receiver.
+    pub target: Target,
+    /// The payload type.
+    pub payload_type: String,
+    /// The payload.
+    pub payload: Bytes,
+    /// How long to wait for a response; zero waits for as long as the connection lasts.
+    pub timeout: Duration,
+    /// How long a response is still accepted after [`CallError::Indeterminate`].
+    pub late_grace: Duration,
+}
+
+/// The reason why a [`Call`] has no response.
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+pub enum CallError {
+    /// No byte of the request was written.
+    #[error(transparent)]
+    NotSent(Failure),
+    /// The node may have acted on the request.
+    #[error(transparent)]
+    Indeterminate(Failure),
+}
+
+impl CallError {
+    /// Returns the failure to pass on to a caller.
+    pub fn failure(&self) -> &Failure {
+        let (Self::NotSent(failure) | Self::Indeterminate(failure)) = self;
+        failure
+    }
+}
+
+/// Carries at most two results: the outcome, then possibly a late response.
+pub(crate) type CallResults = mpsc::UnboundedSender<Result<Response, CallError>>;
+
+/// The result of a [`Call`] that has been submitted.
+#[derive(Debug)]
+pub struct PendingCall(mpsc::UnboundedReceiver<Result<Response, CallError>>);
+
+impl PendingCall {
+    pub(crate) fn new() -> (CallResults, Self) {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        (sender, Self(receiver))
+    }
+
+    /// Waits for the node's response, which may itself be a failure.
+    pub async fn response(&mut self) -> Result<Response, CallError> {
+        match self.0.recv().await {
+            Some(result) => result,
+            None => Err(CallError::Indeterminate(failure::as_indeterminate(failure::shutting_down()))),
+        }
+    }
+
+    /// Waits, after [`CallError::Indeterminate`], for a response of the same instance within [`Call::late_grace`].
+    pub async fn late_response(&mut self) -> Option<Response> {
+        self.0.recv().await?.ok()
+    }
+}

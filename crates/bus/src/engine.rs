@@ -1,0 +1,175 @@
+//! The bus without its I/O: the router, the partitions and the delivery of messages between them.
+
+use crate::config::Config;
+use crate::failpoint::{self, Step};
+use crate::message::{Envelope, Millis, ToClaims};
+use crate::partition::{Claims, Effects, LogTask, Notice, PARTITIONS, Partition, Recovery, partition_of};
+use crate::router::Router;
+use crate::status::{InFlight, Metrics};
+
+/// How often each partition drops expired state and trims its log.
+const MAINTENANCE_INTERVAL_MS: Millis = 5_000;
+
+pub(crate) struct Engine {
+    pub(crate) router: Router,
+    partitions: [Partition; PARTITIONS],
+    next_maintenance: [Millis; PARTITIONS],
+    effects: Effects,
+}
+
+impl Engine {
+    pub(crate) fn new(config: Config, now: Millis) -> Self {
+        Self {
+            partitions: std::array::from_fn(|index| Partition::new(index, &config.retention)),
+            next_maintenance: [now + MAINTENANCE_INTERVAL_MS; PARTITIONS],
+            router: Router::new(config, now),
+            effects: Effects::default(),
+        }
+    }
+
+    /// Adopts the replayed state of every partition, before the first session. Refills the mailboxes oldest first.
+    pub(crate) fn restore(&mut self, recoveries: Vec<Recovery>) {
+        let now = self.router.now;
+        let partitions = self.partitions.iter_mut().zip(recoveries);
+        let mut undelivered: Vec<_> =
+            partitions.flat_map(|(partition, state)| partition.claims.restore(state, now)).collect();
+        undelivered.sort_by_key(|(completed_at, _)| *completed_at);
+        self.effects.messages.extend(undelivered.into_iter().map(|(_, delivery)| delivery));
+    }
+
+    /// Applies an input to the claims of one partition.
+    pub(crate) fn claims<T>(
+        &mut self,
+        partition: usize,
+        input: impl FnOnce(&mut Claims, Millis, &mut Effects) -> T,
+    ) -> T {
+        input(&mut self.partitions[partition].claims, self.router.now, &mut self.effects)
+    }
+
+    pub(crate) fn tick(&mut self) {
+        let now = self.router.now;
+        self.router.tick();
+        (0..PARTITIONS).for_each(|partition| self.claims(partition, Claims::expire));
+        // One partition per tick keeps the pause short.
+        let due = self.next_maintenance.iter_mut().zip(&mut self.partitions).filter(|(due, _)| **due <= now);
+        if let Some((due, partition)) = due.min_by_key(|(due, _)| **due) {
+            *due = now + MAINTENANCE_INTERVAL_MS;
+            partition.claims.compact(now, &mut self.effects);
+            partition.mailboxes.prune(now, &mut self.effects);
+        }
+    }
+
+    /// Ends everything that is still waiting for a handler.
+    pub(crate) fn cancel(&mut self) {
+        self.router.cancel_calls();
+        (0..PARTITIONS).for_each(|partition| self.claims(partition, Claims::cancel));
+    }
+
+    /// Delivers messages until none is left. Must follow every input.
+    pub(crate) fn settle(&mut self) {
+        loop {
+            self.effects.notices.drain(..).for_each(|notice| report(notice, &mut self.router.counters));
+            if self.effects.messages.is_empty() && self.router.outbox.is_empty() {
+                self.router.admit_queued();
+            }
+            match self.effects.messages.pop_front().or_else(|| self.router.outbox.pop_front()) {
+                Some(envelope) => self.deliver(envelope),
+                None => return,
+            }
+        }
+    }
+
+    pub(crate) fn deliver(&mut self, envelope: Envelope) {
+        let (now, effects) = (self.router.now, &mut self.effects);
+        match envelope {
+            Envelope::Router(message) => self.router.handle(message),
+            Envelope::Claims(id, message) => {
+                if matches!(message, ToClaims::Delivered(_)) {
+                    failpoint::reach(Step::Confirmed, id);
+                }
+                self.partitions[partition_of(id.as_bytes())].claims.handle(id, message, now, effects);
+            }
+            Envelope::Mailbox(instance, message) => {
+                self.partitions[partition_of(instance.as_bytes())].mailboxes.handle(instance, message, now, effects);
+            }
+            Envelope::SessionLost { session, unsent } => {
+                for partition in &mut self.partitions {
+                    partition.claims.session_lost(session, &unsent, now, effects);
+                }
+            }
+        }
+    }
+
+    pub(crate) fn log_tasks(&mut self) -> impl Iterator<Item = (usize, LogTask)> {
+        self.effects.log.drain(..)
+    }
+
+    /// Returns whether no request or call is running and every working log has caught up.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.router.metrics().pending_calls == 0 && self.partitions.iter().all(|partition| partition.claims.is_idle())
+    }
+
+    /// Returns the oldest open requests.
+    pub(crate) fn in_flight(&self, limit: usize) -> Vec<InFlight> {
+        let mut open: Vec<_> = self.partitions.iter().flat_map(|partition| partition.claims.open()).collect();
+        open.sort_unstable_by_key(|(request, _)| (request.issued_at, request.id));
+        let oldest = open.into_iter().take(limit).map(|(request, destination)| InFlight {
+            id: request.id,
+            payload_type: request.payload_type.to_string(),
+            caller: request.caller.instance.to_string(),
+            handler: destination.instance.as_deref().map(String::from),
+            age_ms: self.router.now.saturating_sub(request.issued_at),
+        });
+        oldest.collect()
+    }
+
+    pub(crate) fn metrics(&self) -> Metrics {
+        let mut metrics = self.router.metrics();
+        for Partition { claims, mailboxes } in &self.partitions {
+            metrics.open_claims += claims.open().len();
+            metrics.retained_outcomes += claims.retained();
+            metrics.failed_partitions += usize::from(!claims.is_log_available());
+            metrics.unconfirmed_deliveries += mailboxes.unconfirmed();
+        }
+        metrics
+    }
+}
+
+fn report(notice: Notice, counters: &mut Metrics) {
+    match notice {
+        Notice::Claimed(id) => failpoint::reach(Step::ClaimQueued, id),
+        Notice::Recorded { id, relayed } => {
+            failpoint::reach(Step::ResponseDurable, id);
+            counters.responses += 1;
+            counters.forwarded += u64::from(relayed);
+        }
+        Notice::Replayed { id, payload_type } => {
+            counters.replayed += 1;
+            log_event!(info, "request_dedup_replay", correlationId = %id, payloadType = &*payload_type);
+        }
+        Notice::Joined { id, payload_type } => {
+            counters.joined += 1;
+            log_event!(info, "request_dedup_drop_inflight", correlationId = %id, payloadType = &*payload_type);
+        }
+        Notice::Refused => counters.refused += 1,
+        Notice::Indeterminate => counters.indeterminate += 1,
+        Notice::LateResponse => counters.late_responses += 1,
+        Notice::OrphanResponse(id) => {
+            counters.orphan_responses += 1;
+            log_event!(debug, "orphan_response", correlationId = %id);
+        }
+        Notice::ClaimsExpired { count, remaining } => log_event!(info, "forwarding_table_pruned", count, remaining),
+        Notice::OutcomesEvicted(count) => counters.evicted_outcomes += count as u64,
+        Notice::Buffered { id, instance } => {
+            failpoint::reach(Step::Buffered, id);
+            log_event!(info, "response_buffered_for_reconnect", correlationId = %id, originator = &*instance);
+        }
+        Notice::Redelivered { id, instance } => {
+            log_event!(info, "buffered_response_delivered", correlationId = %id, originator = &*instance);
+        }
+        Notice::DeliveriesDropped(removed) => {
+            counters.dropped_deliveries += removed as u64;
+            log_event!(info, "reconnect_buffer_pruned", removed);
+        }
+    }
+}

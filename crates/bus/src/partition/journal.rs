@@ -1,0 +1,82 @@
+//! Numbers a partition's records and groups them into log entries.
+
+use bytes::Bytes;
+use prost::Message;
+
+use super::record::{Record, Records};
+use super::{Effects, LogTask};
+
+/// The number of a record, counted from 1 at the start of replay.
+pub(crate) type Sequence = u64;
+
+/// One log entry.
+#[derive(Clone, Debug)]
+pub(crate) struct Batch {
+    pub(crate) last: Sequence,
+    pub(crate) bytes: Bytes,
+}
+
+#[derive(Default)]
+pub(super) struct Journal {
+    partition: usize,
+    unwritten: Records,
+    appended: Sequence,
+    durable: Sequence,
+    /// The last record that replaces an older one.
+    rewritten: Sequence,
+    pending_trim: Option<Sequence>,
+}
+
+impl Journal {
+    pub(super) fn new(partition: usize) -> Self {
+        Self { partition, ..Self::default() }
+    }
+
+    pub(super) fn resume_after(&mut self, replayed: Sequence) {
+        (self.appended, self.durable) = (replayed, replayed);
+    }
+
+    pub(super) fn append(&mut self, record: Record, effects: &mut Effects) -> Sequence {
+        if self.unwritten.records.is_empty() {
+            self.schedule(LogTask::Flush, effects);
+        }
+        self.unwritten.records.push(record);
+        self.appended += 1;
+        self.appended
+    }
+
+    pub(super) fn schedule(&self, task: LogTask, effects: &mut Effects) {
+        effects.log.push((self.partition, task));
+    }
+
+    pub(super) fn take_batch(&mut self) -> Option<Batch> {
+        let records = std::mem::take(&mut self.unwritten);
+        (!records.records.is_empty()).then(|| Batch { last: self.appended, bytes: records.encode_to_vec().into() })
+    }
+
+    /// Returns the last durable record. Whatever is written from now on lies after it.
+    pub(super) fn durable(&self) -> Sequence {
+        self.durable
+    }
+
+    pub(super) fn is_flushed(&self) -> bool {
+        self.durable == self.appended
+    }
+
+    pub(super) fn advance(&mut self, durable: Sequence, effects: &mut Effects) {
+        self.durable = durable;
+        if let Some(keep_from) = self.pending_trim.take_if(|_| self.rewritten <= durable) {
+            self.schedule(LogTask::Trim(keep_from), effects);
+        }
+    }
+
+    /// Appends a copy of an older record, which may be trimmed once the copy is durable.
+    pub(super) fn rewrite(&mut self, record: Record, effects: &mut Effects) {
+        self.rewritten = self.append(record, effects);
+    }
+
+    pub(super) fn trim(&mut self, keep_from: Sequence, effects: &mut Effects) {
+        self.pending_trim = Some(keep_from);
+        self.advance(self.durable, effects);
+    }
+}

@@ -1,0 +1,148 @@
+//! The reconnect buffer, keyed by instance ID: the only place that chooses between sending and buffering a reply.
+
+use foldhash::HashMap;
+use hashlink::LinkedHashMap;
+use uuid::Uuid;
+
+use super::{Effects, Notice};
+use crate::config::Retention;
+use crate::message::{Envelope, Millis, Name, Reply, SessionId, ToClaims, ToMailbox, ToRouter, millis};
+
+/// Charged per delivery in addition to its bytes, so that the byte budget also bounds their number.
+const DELIVERY_OVERHEAD_BYTES: usize = 128;
+
+struct Delivery {
+    number: u64,
+    reply: Reply,
+    expires_at: Millis,
+}
+
+impl Delivery {
+    fn cost(&self) -> usize {
+        self.reply.size() + DELIVERY_OVERHEAD_BYTES
+    }
+
+    fn send(&self, session: SessionId, id: Uuid) -> Envelope {
+        Envelope::Router(ToRouter::Reply { session, id, reply: self.reply.clone(), delivery: Some(self.number) })
+    }
+}
+
+#[derive(Default)]
+struct Usage {
+    deliveries: usize,
+    bytes: usize,
+}
+
+#[derive(Default)]
+struct Mailbox {
+    session: Option<SessionId>,
+    /// In order of number and of expiry.
+    unconfirmed: LinkedHashMap<Uuid, Delivery>,
+    bytes: usize,
+}
+
+impl Mailbox {
+    fn push(&mut self, id: Uuid, delivery: Delivery, total: &mut Usage) {
+        self.bytes += delivery.cost();
+        total.bytes += delivery.cost();
+        total.deliveries += 1;
+        if let Some(replaced) = self.unconfirmed.insert(id, delivery) {
+            self.refund(&replaced, total);
+        }
+    }
+
+    fn pop_if(&mut self, total: &mut Usage, condition: impl Fn(&Delivery) -> bool) -> Option<(Uuid, Delivery)> {
+        self.unconfirmed.front().filter(|(_, oldest)| condition(oldest))?;
+        self.unconfirmed.pop_front().inspect(|(_, oldest)| self.refund(oldest, total))
+    }
+
+    fn refund(&mut self, delivery: &Delivery, total: &mut Usage) {
+        self.bytes -= delivery.cost();
+        total.bytes -= delivery.cost();
+        total.deliveries -= 1;
+    }
+}
+
+pub(crate) struct Mailboxes {
+    by_instance: HashMap<Name, Mailbox>,
+    usage: Usage,
+    last_number: u64,
+    ttl: Millis,
+    max_bytes: usize,
+}
+
+impl Mailboxes {
+    pub(super) fn new(retention: &Retention) -> Self {
+        Self {
+            by_instance: HashMap::default(),
+            usage: Usage::default(),
+            last_number: 0,
+            ttl: millis(retention.reconnect_ttl),
+            max_bytes: retention.max_reconnect_bytes / super::PARTITIONS,
+        }
+    }
+
+    pub(crate) fn handle(&mut self, instance: Name, message: ToMailbox, now: Millis, effects: &mut Effects) {
+        let mailbox = self.by_instance.entry(instance.clone()).or_default();
+        match message {
+            ToMailbox::Attach(session) => {
+                mailbox.session = Some(session);
+                for (&id, delivery) in &mailbox.unconfirmed {
+                    effects.messages.push_back(delivery.send(session, id));
+                    effects.notices.push(Notice::Redelivered { id, instance: instance.clone() });
+                }
+            }
+            ToMailbox::Deliver { id, reply } => {
+                self.last_number += 1;
+                let delivery = Delivery { number: self.last_number, reply, expires_at: now + self.ttl };
+                match mailbox.session {
+                    Some(session) => effects.messages.push_back(delivery.send(session, id)),
+                    None => effects.notices.push(Notice::Buffered { id, instance }),
+                }
+                mailbox.push(id, delivery, &mut self.usage);
+                if self.usage.bytes > self.max_bytes {
+                    self.shed(effects);
+                }
+            }
+            ToMailbox::Detach(session) | ToMailbox::Confirm { session, .. } if mailbox.session != Some(session) => {}
+            ToMailbox::Detach(_) => mailbox.session = None,
+            ToMailbox::Confirm { through, .. } => {
+                while let Some((id, delivery)) = mailbox.pop_if(&mut self.usage, |oldest| oldest.number <= through) {
+                    if delivery.reply.is_final() {
+                        effects.messages.push_back(Envelope::Claims(id, ToClaims::Delivered(instance.clone())));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Drops the oldest deliveries of the fullest mailboxes, with some margin so that this search is rare.
+    fn shed(&mut self, effects: &mut Effects) {
+        let (before, target) = (self.usage.deliveries, self.max_bytes - self.max_bytes / 64);
+        let mut fullest: Vec<_> = self.by_instance.iter_mut().filter(|(_, mailbox)| mailbox.bytes > 0).collect();
+        fullest.sort_unstable_by_key(|(instance, mailbox)| (std::cmp::Reverse(mailbox.bytes), *instance));
+        for (_, mailbox) in fullest {
+            while self.usage.bytes > target && mailbox.pop_if(&mut self.usage, |_| true).is_some() {}
+        }
+        effects.notices.push(Notice::DeliveriesDropped(before - self.usage.deliveries));
+    }
+
+    /// Drops expired deliveries and unused mailboxes.
+    pub(crate) fn prune(&mut self, now: Millis, effects: &mut Effects) {
+        let before = self.usage.deliveries;
+        self.by_instance.retain(|_, mailbox| {
+            while mailbox.pop_if(&mut self.usage, |oldest| oldest.expires_at < now).is_some() {}
+            if mailbox.unconfirmed.is_empty() {
+                mailbox.unconfirmed = LinkedHashMap::new();
+            }
+            mailbox.session.is_some() || !mailbox.unconfirmed.is_empty()
+        });
+        if self.usage.deliveries < before {
+            effects.notices.push(Notice::DeliveriesDropped(before - self.usage.deliveries));
+        }
+    }
+
+    pub(crate) fn unconfirmed(&self) -> usize {
+        self.usage.deliveries
+    }
+}

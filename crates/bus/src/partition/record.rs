@@ -1,0 +1,90 @@
+//! The stored form of a partition's changes: Protocol Buffers, one [`Records`] per log entry.
+
+use bytes::Bytes;
+use uuid::Uuid;
+
+use super::outcomes::Outcome;
+use crate::message::{Destination, Reply, Request};
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Records {
+    #[prost(message, repeated, tag = "1")]
+    pub(super) records: Vec<Record>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+pub(super) enum Kind {
+    Unspecified = 0,
+    /// The request may be handed to `handler` from now on. `time_ms` is its deadline.
+    Claim = 1,
+    /// The claimed request was never handed over.
+    Release = 2,
+    /// `body` is the handler's response.
+    Response = 3,
+    /// `body` is the location of the handler's response.
+    StoredResponse = 4,
+    /// `body` is the failure that the caller was sent.
+    Indeterminate = 5,
+    /// The caller has confirmed the response.
+    Delivered = 6,
+}
+
+/// One change. A later record for the same ID overrides an earlier one, so writing a sequence twice is harmless.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Record {
+    #[prost(enumeration = "Kind", tag = "1")]
+    pub(super) kind: i32,
+    #[prost(fixed64, tag = "2")]
+    id_high: u64,
+    #[prost(fixed64, tag = "3")]
+    id_low: u64,
+    #[prost(uint64, tag = "4")]
+    pub(super) time_ms: u64,
+    #[prost(string, tag = "5")]
+    pub(super) payload_type: String,
+    /// The instance that is still owed a response.
+    #[prost(string, optional, tag = "6")]
+    pub(super) caller: Option<String>,
+    /// Absent for a local handler.
+    #[prost(string, optional, tag = "7")]
+    pub(super) handler: Option<String>,
+    #[prost(bytes = "bytes", tag = "8")]
+    pub(super) body: Bytes,
+}
+
+impl Record {
+    pub(super) fn new(kind: Kind, id: Uuid) -> Self {
+        let (id_high, id_low) = id.as_u64_pair();
+        Self { kind: kind.into(), id_high, id_low, ..Self::default() }
+    }
+
+    pub(super) fn claim(request: &Request, destination: &Destination) -> Self {
+        Self {
+            time_ms: request.deadline,
+            payload_type: String::from(&*request.payload_type),
+            caller: Some(String::from(&*request.caller.instance)),
+            handler: destination.instance.as_deref().map(String::from),
+            ..Self::new(Kind::Claim, request.id)
+        }
+    }
+
+    pub(super) fn outcome(id: Uuid, outcome: &Outcome) -> Self {
+        let (kind, body) = match &outcome.reply {
+            Reply::Response(body) => (Kind::Response, body),
+            Reply::Stored(location) => (Kind::StoredResponse, location),
+            Reply::Failure(body) => (Kind::Indeterminate, body),
+        };
+        Self {
+            time_ms: outcome.completed_at,
+            payload_type: String::from(&*outcome.payload_type),
+            caller: outcome.owed_to.as_deref().map(String::from),
+            handler: outcome.destination.instance.as_deref().map(String::from),
+            body: body.clone(),
+            ..Self::new(kind, id)
+        }
+    }
+
+    pub(super) fn id(&self) -> Uuid {
+        Uuid::from_u64_pair(self.id_high, self.id_low)
+    }
+}

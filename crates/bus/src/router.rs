@@ -1,0 +1,224 @@
+//! The session side of the bus: handles each connection's messages in order and routes requests to handlers.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use foldhash::HashMap;
+use plerion_evento_wire::{Message, Pong};
+use uuid::Uuid;
+
+use self::admission::Admission;
+use self::calls::CorrelationStore;
+use self::cluster::ClusterRegistry;
+use self::connections::ConnectionRegistry;
+use self::policies::Policies;
+use self::requests::Incoming;
+use self::session::{Peer, Phase, Session};
+use crate::config::Config;
+use crate::event::{EventBus, Node};
+use crate::failure;
+use crate::message::{Envelope, Millis, Permit, Reply, SessionId, ToMailbox, ToRouter};
+use crate::status::{Metrics, NodeStatus};
+
+mod admission;
+mod calls;
+mod cluster;
+mod connections;
+mod lifecycle;
+mod notifications;
+mod output;
+mod policies;
+mod requests;
+mod session;
+
+pub(crate) use output::{Action, LocalRun, Outbound, Output};
+
+/// The longest bundle ID, instance ID or payload type.
+const MAX_NAME_BYTES: usize = 1024;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Serving,
+    /// New requests are refused, but local handlers may still make calls.
+    Draining,
+    Stopped,
+}
+
+pub(crate) struct Router {
+    pub(crate) now: Millis,
+    pub(crate) output: Output,
+    /// Messages for the partitions.
+    pub(crate) outbox: VecDeque<Envelope>,
+    pub(crate) events: EventBus,
+    pub(crate) policies: Policies,
+    pub(crate) counters: Metrics,
+    config: Config,
+    mode: Mode,
+    last_session: u64,
+    sessions: HashMap<SessionId, Session>,
+    connections: ConnectionRegistry,
+    cluster: ClusterRegistry,
+    admission: Admission<Incoming>,
+    calls: CorrelationStore,
+    /// Enabled sessions without discovery, with the time at which they become ready anyway.
+    starting: BTreeMap<SessionId, Millis>,
+    /// Admitted requests whose only handlers are starting.
+    parked: Vec<(Incoming, Permit)>,
+    /// Sessions that were sent replies since their last Ping.
+    unconfirmed: BTreeSet<SessionId>,
+    next_saturation_warning: Millis,
+}
+
+impl Router {
+    pub(crate) fn new(config: Config, now: Millis) -> Self {
+        Self {
+            now,
+            output: Output::default(),
+            outbox: VecDeque::new(),
+            events: EventBus::default(),
+            policies: Policies::new(&config),
+            counters: Metrics::default(),
+            mode: Mode::Serving,
+            last_session: 0,
+            sessions: HashMap::default(),
+            connections: ConnectionRegistry::default(),
+            cluster: ClusterRegistry::new(config.pick_strategy, now),
+            admission: Admission::new(config.capacity.clone()),
+            calls: CorrelationStore::default(),
+            starting: BTreeMap::new(),
+            parked: Vec::new(),
+            unconfirmed: BTreeSet::new(),
+            next_saturation_warning: 0,
+            config,
+        }
+    }
+
+    /// Handles one message of a connection.
+    pub(crate) fn receive(&mut self, session: SessionId, body: Bytes) {
+        if self.sessions.get(&session).is_none_or(|state| matches!(state.phase, Phase::Closing { .. })) {
+            return;
+        }
+        match Message::decode(&body) {
+            Ok(Message::Request(request)) => self.request(session, request, body),
+            Ok(Message::Response(response)) => self.response(session, response, body),
+            Ok(Message::Hello(hello)) => self.hello(session, &hello),
+            Ok(Message::Notification(notification)) => self.notification(session, notification, body.len()),
+            Ok(Message::Ping(ping)) => self.output.send(session, ping.pong(self.now.cast_signed()).encode()),
+            Ok(Message::Pong(pong)) => self.pong(session, &pong),
+            Ok(message @ (Message::Welcome(_) | Message::Reject(_))) => {
+                self.counters.protocol_errors += 1;
+                log_event!(warn, "unrouted_message", "type" = message.tag(), session = session.0);
+            }
+            Err(error) => {
+                self.counters.protocol_errors += 1;
+                log_event!(error, "decode_failure", channel = session.0, bytes = body.len(), error = error.to_string());
+                self.close(session, Action::Abort);
+            }
+        }
+    }
+
+    /// Handles a message of a partition.
+    pub(crate) fn handle(&mut self, message: ToRouter) {
+        match message {
+            ToRouter::Dispatch(dispatch) => self.dispatch(dispatch),
+            ToRouter::Reply { session, id, reply, delivery } => self.reply(session, id, reply, delivery),
+            ToRouter::Release(permit) => self.admission.release(permit),
+        }
+    }
+
+    pub(crate) fn tick(&mut self) {
+        self.end_discovery_grace();
+        self.expire_queued();
+        self.expire_calls();
+        while let Some(session) = self.unconfirmed.pop_first() {
+            self.ping(session);
+        }
+    }
+
+    fn reply(&mut self, session: SessionId, id: Uuid, reply: Reply, delivery: Option<u64>) {
+        let Some(Session { phase, pings }) = self.sessions.get_mut(&session) else { return };
+        let wants_outcome = match phase {
+            Phase::Accepted => false,
+            Phase::Registered(peer) => peer.wants_outcome,
+            Phase::Closing { .. } => return,
+        };
+        let adapt = |body| if wants_outcome { body } else { failure::strip_outcome(body) };
+        let is_ping_due = pings.sent(delivery, reply.size());
+        let outbound = match reply {
+            Reply::Response(body) => Outbound::Message(body),
+            Reply::Failure(body) => Outbound::Message(adapt(body)),
+            Reply::Stored(location) => {
+                let unreadable = failure::as_indeterminate(failure::storage_unavailable());
+                Outbound::Stored { id, location, fallback: adapt(failure::encode(id, unreadable, self.now)) }
+            }
+        };
+        self.output.act(session, Action::Send(outbound));
+        if is_ping_due {
+            self.ping(session);
+        } else {
+            self.unconfirmed.insert(session);
+        }
+    }
+
+    pub(crate) fn ping(&mut self, session: SessionId) {
+        self.unconfirmed.remove(&session);
+        if let Some(state) = self.sessions.get_mut(&session) {
+            log_event!(trace, "ping_sent", session = session.0);
+            self.output.send(session, state.pings.ping(self.now).encode());
+        }
+    }
+
+    fn pong(&mut self, session: SessionId, pong: &Pong) {
+        log_event!(trace, "pong_received", session = session.0);
+        if let Some(Session { phase: Phase::Registered(peer), pings }) = self.sessions.get_mut(&session)
+            && let Some(through) = pings.pong(pong)
+        {
+            peer.clock.observe(pong.timestamp_ms, self.now);
+            let instance = peer.node.instance_id.clone();
+            self.outbox.push_back(Envelope::Mailbox(instance, ToMailbox::Confirm { session, through }));
+        }
+    }
+
+    fn peer(&mut self, session: SessionId) -> Option<&mut Peer> {
+        self.sessions.get_mut(&session)?.peer()
+    }
+
+    fn next_session(&mut self) -> SessionId {
+        self.last_session += 1;
+        SessionId(self.last_session)
+    }
+
+    pub(crate) fn view(&self) -> Vec<NodeStatus> {
+        let status = |(&session, state): (&SessionId, &Session)| {
+            let Phase::Registered(peer) = &state.phase else { return None };
+            Some(NodeStatus {
+                node: peer.node.clone(),
+                available: self.connections.is_enabled(&peer.node.instance_id),
+                payload_types: self.cluster.types_of(session).iter().map(|name| String::from(&**name)).collect(),
+                in_flight: self.admission.owed(session),
+                joined_at_ms: peer.joined_at,
+                degraded: peer.is_degraded,
+            })
+        };
+        self.sessions.iter().filter_map(status).collect()
+    }
+
+    pub(crate) fn available(&self) -> impl Iterator<Item = &Node> {
+        self.connections.available()
+    }
+
+    pub(crate) fn metrics(&self) -> Metrics {
+        let (connected_nodes, available_nodes) = self.connections.counts();
+        let (running, queued) = self.admission.counts();
+        Metrics {
+            sessions: self.sessions.len(),
+            connected_nodes,
+            available_nodes,
+            pending_calls: self.calls.pending(),
+            running,
+            queued,
+            max_running: self.config.capacity.max_running,
+            ..self.counters
+        }
+    }
+}

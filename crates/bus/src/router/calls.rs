@@ -1,0 +1,172 @@
+//! The correlation store: requests for which the server itself is the caller.
+
+use foldhash::{HashMap, HashSet};
+use plerion_evento_wire::names::SERVER_BUNDLE_ID;
+use plerion_evento_wire::{Failure, Request, Response, Text};
+use uuid::Uuid;
+
+use super::cluster::Pick;
+use super::{Action, Mode, Outbound, Router};
+use crate::call::{Call, CallError, CallResults, Target};
+use crate::failure;
+use crate::message::{Destination, Millis, Name, SessionId, millis};
+
+struct Pending {
+    call: Call,
+    results: CallResults,
+    issued_at: Millis,
+    deadline: Millis,
+}
+
+impl Pending {
+    fn refuse(self, failure: Failure) {
+        let _ = self.results.send(Err(CallError::NotSent(failure)));
+    }
+
+    fn request(&self, server_instance_id: &str) -> Request {
+        Request {
+            correlation_id: self.call.id,
+            source_bundle_id: Text::from_static(SERVER_BUNDLE_ID),
+            source_instance_id: server_instance_id.into(),
+            source_bundle_version: Text::from_static("0"),
+            payload_type: self.call.payload_type.as_str().into(),
+            payload: self.call.payload.clone(),
+            timeout_millis: millis(self.call.timeout).cast_signed(),
+            timestamp_ms: self.issued_at.cast_signed(),
+        }
+    }
+}
+
+struct Sent {
+    pending: Pending,
+    instance: Name,
+    session: SessionId,
+}
+
+/// A call that has been reported as indeterminate and still accepts a response.
+struct Overdue {
+    results: CallResults,
+    instance: Name,
+    until: Millis,
+}
+
+#[derive(Default)]
+pub(super) struct CorrelationStore {
+    parked: Vec<Pending>,
+    sent: HashMap<Uuid, Sent>,
+    overdue: HashMap<Uuid, Overdue>,
+}
+
+impl CorrelationStore {
+    pub(super) fn pending(&self) -> usize {
+        self.parked.len() + self.sent.len()
+    }
+
+    fn extract(&mut self, condition: impl Fn(&Sent) -> bool) -> Vec<Sent> {
+        self.sent.extract_if(|_, sent| condition(sent)).map(|(_, sent)| sent).collect()
+    }
+}
+
+impl Router {
+    pub(crate) fn call(&mut self, call: Call, results: CallResults) {
+        let deadline = if call.timeout.is_zero() { Millis::MAX } else { self.now + millis(call.timeout) };
+        self.send_call(Pending { call, results, issued_at: self.now, deadline });
+    }
+
+    pub(super) fn unpark_calls(&mut self) {
+        std::mem::take(&mut self.calls.parked).into_iter().for_each(|pending| self.send_call(pending));
+    }
+
+    fn check_call(&self, pending: &Pending) -> Option<Failure> {
+        if self.mode == Mode::Stopped {
+            Some(failure::shutting_down())
+        } else if pending.deadline <= self.now {
+            Some(failure::expired_unsent(pending.issued_at, pending.deadline, self.now))
+        } else {
+            self.calls.sent.get(&pending.call.id).map(|other| failure::id_reused(&other.pending.call.payload_type))
+        }
+    }
+
+    fn send_call(&mut self, pending: Pending) {
+        if let Some(failure) = self.check_call(&pending) {
+            return pending.refuse(failure);
+        }
+        let pick = match &pending.call.target {
+            Target::Instance(instance) => self.pick_instance(instance),
+            Target::AnyHandler => self.pick(&pending.call.payload_type),
+        };
+        let Some(Destination { instance: Some(instance), session, .. }) = self.destination(pick) else {
+            let failure = match &pending.call.target {
+                _ if pick == Pick::Wait => return self.calls.parked.push(pending),
+                Target::Instance(instance) => failure::no_connection(instance),
+                Target::AnyHandler => failure::no_handler(&pending.call.payload_type),
+            };
+            return pending.refuse(failure);
+        };
+        let (id, body) = (pending.call.id, pending.request(&self.config.server_instance_id).encode());
+        self.output.act(session, Action::Send(Outbound::Request { id, body }));
+        self.admission.add_owed(session);
+        self.calls.overdue.remove(&id);
+        self.calls.sent.insert(id, Sent { pending, instance, session });
+    }
+
+    /// Returns whether a call was waiting for this response from this instance.
+    pub(super) fn complete_call(&mut self, from: &Name, response: Response) -> bool {
+        let id = response.correlation_id;
+        if let Some(sent) = self.calls.sent.get(&id).filter(|sent| sent.instance == *from) {
+            self.admission.remove_owed(sent.session);
+            let _ = sent.pending.results.send(Ok(response));
+            self.calls.sent.remove(&id);
+        } else if let Some(overdue) = self.calls.overdue.get(&id).filter(|overdue| overdue.instance == *from) {
+            let _ = overdue.results.send(Ok(response));
+            self.calls.overdue.remove(&id);
+        } else {
+            return false;
+        }
+        true
+    }
+
+    pub(super) fn fail_calls_to(&mut self, session: SessionId, unsent: &HashSet<Uuid>) {
+        for sent in self.calls.extract(|sent| sent.session == session) {
+            if unsent.contains(&sent.pending.call.id) {
+                self.send_call(sent.pending);
+            } else {
+                let failure = failure::peer_disconnected(&sent.instance);
+                self.abandon_call(sent, failure);
+            }
+        }
+    }
+
+    pub(super) fn expire_calls(&mut self) {
+        self.calls.overdue.retain(|_, overdue| self.now < overdue.until && !overdue.results.is_closed());
+        let expired = self.calls.extract(|sent| sent.pending.deadline <= self.now);
+        if !expired.is_empty() {
+            log_event!(warn, "correlations_expired", count = expired.len(), pending = self.calls.pending());
+        }
+        for sent in expired {
+            let failure = failure::expired(sent.pending.issued_at, sent.pending.deadline, self.now);
+            self.abandon_call(sent, failure);
+        }
+    }
+
+    /// Fails all present and future calls.
+    pub(crate) fn cancel_calls(&mut self) {
+        self.mode = Mode::Stopped;
+        self.unpark_calls();
+        for sent in self.calls.extract(|_| true) {
+            self.abandon_call(sent, failure::as_indeterminate(failure::shutting_down()));
+        }
+    }
+
+    fn abandon_call(&mut self, Sent { pending, instance, session }: Sent, failure: Failure) {
+        let Pending { call, results, .. } = pending;
+        self.admission.remove_owed(session);
+        let is_awaited = results.send(Err(CallError::Indeterminate(failure))).is_ok();
+        if is_awaited && !call.late_grace.is_zero() && self.calls.overdue.len() < self.config.retention.max_open_claims
+        {
+            self.calls
+                .overdue
+                .insert(call.id, Overdue { results, instance, until: self.now + millis(call.late_grace) });
+        }
+    }
+}

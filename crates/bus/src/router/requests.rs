@@ -1,0 +1,202 @@
+//! The path of a node's request: admit it, choose a handler, and hand it over once its partition has claimed it.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use plerion_evento_wire as wire;
+use uuid::Uuid;
+
+use super::admission::Decision;
+use super::cluster::Pick;
+use super::{Action, LocalRun, MAX_NAME_BYTES, Mode, Outbound, Router};
+use crate::failpoint::{self, Step};
+use crate::failure;
+use crate::local::LocalRequest;
+use crate::message::{
+    Caller, Destination, Dispatch, Envelope, Millis, Name, Permit, Reply, Request, SessionId, Source, ToClaims, millis,
+};
+
+/// A request that has not been sent to its partition yet.
+pub(super) struct Incoming {
+    pub(super) caller: Caller,
+    id: Uuid,
+    payload_type: Name,
+    payload: Bytes,
+    body: Bytes,
+    issued_at: Millis,
+    deadline: Millis,
+}
+
+impl Router {
+    pub(super) fn request(&mut self, session: SessionId, request: wire::Request, body: Bytes) {
+        let (id, bytes) = (request.correlation_id, body.len());
+        failpoint::reach(Step::RequestRead, id);
+        self.counters.requests += 1;
+        let incoming = match self.parse(session, request, body) {
+            Ok(incoming) if self.mode != Mode::Serving => return self.route(incoming, None),
+            Ok(incoming) => incoming,
+            Err(reason) => {
+                self.counters.protocol_errors += 1;
+                let refusal = failure::encode(id, failure::illegal_state(&reason), self.now);
+                return self.reply(session, id, Reply::Failure(refusal), None);
+            }
+        };
+        match self.admission.submit(session, incoming, bytes) {
+            Decision::Run(incoming, permit) => self.route(incoming, Some(permit)),
+            Decision::Queued => {}
+            Decision::Saturated => self.report_saturation(),
+            Decision::Refused(incoming) => {
+                self.report_saturation();
+                self.route(incoming, None);
+            }
+        }
+    }
+
+    fn parse(&mut self, session: SessionId, request: wire::Request, body: Bytes) -> Result<Incoming, String> {
+        let (now, longest) = (self.now, millis(self.config.retention.max_request_time));
+        let peer = self.peer(session).ok_or("handshake required before requests")?;
+        if !(1..=MAX_NAME_BYTES).contains(&request.payload_type.len()) {
+            return Err(format!("payloadType must have 1 to {MAX_NAME_BYTES} bytes"));
+        }
+        let (issued_at, timeout) = match request.timeout_millis {
+            timeout @ 1.. => (peer.clock.translate(request.timestamp_ms, now), timeout.cast_unsigned()),
+            _ => (now, longest),
+        };
+        Ok(Incoming {
+            caller: Caller { instance: peer.node.instance_id.clone(), session },
+            id: request.correlation_id,
+            payload_type: self.cluster.intern(&request.payload_type),
+            payload: request.payload,
+            body,
+            issued_at,
+            deadline: issued_at.saturating_add(timeout).min(now + longest),
+        })
+    }
+
+    fn report_saturation(&mut self) {
+        self.counters.saturated += 1;
+        if self.now < self.next_saturation_warning {
+            return;
+        }
+        self.next_saturation_warning = self.now + millis(self.config.capacity.warn_interval);
+        let (running, queued) = self.admission.counts();
+        log_event!(
+            warn,
+            "bus_business_executor_saturated",
+            total = self.counters.saturated,
+            poolSize = running,
+            max = self.config.capacity.max_running,
+            queueDepth = queued,
+            submitted = running + queued,
+            hint = "add handler instances or raise the concurrency limits"
+        );
+    }
+
+    /// Starts the queued requests that have become admissible, and updates back-pressure.
+    pub(crate) fn admit_queued(&mut self) {
+        while let Some((incoming, permit)) = self.admission.admit() {
+            self.route(incoming, Some(permit));
+        }
+        for (session, is_paused) in self.admission.flow_changes.drain(..) {
+            self.output.act(session, Action::PauseReading(is_paused));
+        }
+    }
+
+    pub(super) fn expire_queued(&mut self) {
+        for incoming in self.admission.extract(|incoming| incoming.deadline <= self.now) {
+            self.route(incoming, None);
+        }
+    }
+
+    /// Routes again whatever was waiting for a starting node.
+    pub(super) fn unpark(&mut self) {
+        for (incoming, permit) in std::mem::take(&mut self.parked) {
+            self.route(incoming, Some(permit));
+        }
+        self.unpark_calls();
+    }
+
+    /// Sends a request to its partition. Without a permit it is refused there, unless it is a duplicate.
+    pub(super) fn route(&mut self, incoming: Incoming, permit: Option<Permit>) {
+        let policy = self.policies.classify(&incoming.payload_type, &incoming.payload);
+        let route = match permit {
+            _ if self.mode != Mode::Serving => Err(failure::shutting_down().into()),
+            None => Err(failure::overloaded().into()),
+            Some(_) if policy.is_local => Ok(Destination { session: self.next_session(), ..Destination::default() }),
+            Some(permit) => match self.pick(&incoming.payload_type) {
+                Pick::Wait if self.now < incoming.deadline => return self.parked.push((incoming, permit)),
+                pick => self.destination(pick).ok_or_else(|| failure::no_handler(&incoming.payload_type).into()),
+            },
+        };
+        // Counting the load now spreads a burst of requests that is still waiting for its claims.
+        if let (Some(permit), Ok(destination)) = (permit, &route) {
+            self.admission.assign(permit, destination.session);
+        }
+        let Incoming { caller, id, payload_type, body, issued_at, deadline, .. } = incoming;
+        let (semantics, durable) = (policy.semantics, policy.durable);
+        let request = Request { id, caller, payload_type, body, issued_at, deadline, semantics, durable, permit };
+        self.outbox.push_back(Envelope::Claims(id, ToClaims::Request(request, route)));
+    }
+
+    pub(super) fn pick(&mut self, payload_type: &str) -> Pick {
+        self.cluster.pick(payload_type, |session| self.admission.owed(session))
+    }
+
+    pub(super) fn pick_instance(&self, instance: &str) -> Pick {
+        self.connections.lookup(instance).map_or(Pick::None, |(_, session)| Pick::Node(*session))
+    }
+
+    pub(super) fn destination(&mut self, pick: Pick) -> Option<Destination> {
+        let Pick::Node(session) = pick else { return None };
+        let peer = self.peer(session)?;
+        Some(Destination { instance: Some(peer.node.instance_id.clone()), boot: peer.boot, session })
+    }
+
+    pub(super) fn dispatch(&mut self, Dispatch { request, destination, pinned }: Dispatch) {
+        let (id, session) = (request.id, destination.session);
+        failpoint::reach(Step::ClaimDurable, id);
+        let Some(instance) = destination.instance else { return self.run_locally(request, session) };
+        if self.peer(session).is_some() {
+            request.permit.into_iter().for_each(|permit| self.admission.assign(permit, session));
+            self.counters.forwarded += 1;
+            return self.output.act(session, Action::Send(Outbound::Request { id, body: request.body }));
+        }
+        let pick = if pinned { self.pick_instance(&instance) } else { self.pick(&request.payload_type) };
+        let alternative = self.destination(pick).filter(|other| !pinned || other.boot == destination.boot);
+        let alternative = alternative.ok_or_else(|| failure::handler_vanished(&instance).into());
+        self.outbox.push_back(Envelope::Claims(id, ToClaims::NotSent { session, alternative }));
+    }
+
+    fn run_locally(&mut self, request: Request, run: SessionId) {
+        let Request { id, caller, payload_type, body, deadline, semantics, .. } = request;
+        let handler = self.policies.local_handler(&payload_type, semantics).cloned();
+        let (Some(handler), Ok(wire::Message::Request(decoded))) = (handler, wire::Message::decode(&body)) else {
+            let alternative = Err(failure::no_handler(&payload_type).into());
+            return self.outbox.push_back(Envelope::Claims(id, ToClaims::NotSent { session: run, alternative }));
+        };
+        let request = LocalRequest {
+            id,
+            caller: caller.instance,
+            payload_type: String::from(&*payload_type),
+            payload: decoded.payload,
+            timeout: Duration::from_millis(deadline.saturating_sub(self.now)),
+        };
+        self.output.local_runs.push(LocalRun { handler, request, id: run });
+    }
+
+    pub(super) fn response(&mut self, session: SessionId, response: wire::Response, body: Bytes) {
+        let id = response.correlation_id;
+        let Some(instance) = self.peer(session).map(|peer| peer.node.instance_id.clone()) else {
+            self.counters.protocol_errors += 1;
+            return log_event!(warn, "response_before_handshake", session = session.0);
+        };
+        failpoint::reach(Step::ResponseRead, id);
+        // Only the server states an outcome. A handler that passes on the refusal of a nested request did run.
+        let states_outcome = response.failure.as_ref().is_some_and(|failure| failure.outcome.is_some());
+        if !self.complete_call(&instance, response) {
+            let body = if states_outcome { failure::strip_outcome(body) } else { body };
+            self.counters.reencoded += u64::from(states_outcome);
+            self.outbox.push_back(Envelope::Claims(id, ToClaims::Response { from: Source::Node(instance), body }));
+        }
+    }
+}

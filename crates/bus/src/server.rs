@@ -1,0 +1,128 @@
+//! The I/O around the engine. All of it runs on one thread, so a relayed request crosses no lock and no thread.
+
+use std::convert::Infallible;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use plerion_clock::SharedClock;
+use plerion_managed_log::records::Storage;
+use tokio::net::TcpListener;
+use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::task::spawn_local;
+
+use self::link::Link;
+use self::shared::Shared;
+use crate::config::Config;
+use crate::engine::Engine;
+use crate::message::{Envelope, millis};
+
+mod connection;
+mod link;
+mod liveness;
+mod logs;
+mod shared;
+mod timers;
+mod writer;
+
+pub(crate) use shared::Snapshot;
+
+/// The pause after a failed accept, which usually means that file descriptors have run out.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// An input for the engine from another thread.
+pub(crate) type Command = Box<dyn FnOnce(&mut Engine) + Send>;
+
+/// Everything that the bus thread is started with.
+pub(crate) struct Server {
+    pub(crate) config: Config,
+    pub(crate) clock: SharedClock,
+    pub(crate) storage: Option<Storage>,
+    pub(crate) snapshot: Arc<Mutex<Snapshot>>,
+    pub(crate) commands: mpsc::UnboundedReceiver<Command>,
+    pub(crate) start: Arc<Notify>,
+    /// Carries the deadline for draining.
+    pub(crate) stop: oneshot::Receiver<Duration>,
+}
+
+impl Server {
+    pub(crate) async fn run(self, listener: TcpListener) {
+        let (outcome_sender, outcomes) = mpsc::unbounded_channel();
+        let shared = Rc::new(Shared::new(self.config, self.clock, self.snapshot, outcome_sender));
+        spawn_local(apply_inputs(Rc::clone(&shared), self.commands, outcomes));
+        let listening = async {
+            self.start.notified().await;
+            listen(&shared, listener, self.storage).await
+        };
+        let deadline = tokio::select! {
+            never = listening => match never {},
+            deadline = self.stop => deadline,
+        };
+        shared.snapshot.lock().is_listening = false;
+        if let Ok(deadline) = deadline {
+            shut_down(&shared, deadline).await;
+        }
+    }
+}
+
+async fn apply_inputs(
+    shared: Rc<Shared>,
+    mut commands: mpsc::UnboundedReceiver<Command>,
+    mut local_outcomes: mpsc::UnboundedReceiver<Envelope>,
+) {
+    loop {
+        tokio::select! {
+            Some(command) = commands.recv() => shared.update(command),
+            Some(outcome) = local_outcomes.recv() => shared.update(|engine| engine.deliver(outcome)),
+            else => return,
+        }
+    }
+}
+
+async fn listen(shared: &Rc<Shared>, listener: TcpListener, mut storage: Option<Storage>) -> Infallible {
+    let mut timers = None;
+    loop {
+        let (socket, remote) = match listener.accept().await {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                log_event!(error, "listener_error", %error);
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+                continue;
+            }
+        };
+        // Until its first connection the bus neither touches storage nor wakes up.
+        if let Some(storage) = storage.take() {
+            logs::open(shared, storage).await;
+        }
+        timers.get_or_insert_with(|| spawn_local(timers::run(Rc::clone(shared))));
+
+        let link = Rc::new(shared.update(|engine| Link::new(engine.router.accept(), engine.router.now)));
+        log_event!(info, "session_accepted", token = link.session.0, %remote);
+        shared.links.borrow_mut().insert(link.session, Rc::clone(&link));
+        spawn_local(connection::run(Rc::clone(shared), link, socket));
+    }
+}
+
+/// Refuses new requests, drains until the deadline, records what is left as indeterminate, and closes.
+async fn shut_down(shared: &Shared, deadline: Duration) {
+    let pending = |engine: &mut Engine| engine.metrics().open_claims + engine.metrics().pending_calls;
+    let (deadline_ms, close_timeout) = (millis(deadline), shared.config.close_timeout);
+    log_event!(info, "lifecycle_stopping", deadline_ms);
+    shared.update(|engine| engine.router.drain());
+    log_event!(info, "shutdown_started", pending = shared.update(pending), deadline_ms);
+    if !shared.wait_until(deadline, Engine::is_idle).await {
+        log_event!(warn, "shutdown_force_cancel", remaining = shared.update(pending));
+    }
+    shared.update(Engine::cancel);
+    shared.wait_until(close_timeout, Engine::is_idle).await;
+    log_event!(info, "shutdown_complete");
+
+    shared.update(|engine| engine.router.close_all());
+    shared.wait_until(close_timeout, |engine| engine.metrics().sessions == 0).await;
+    log_event!(info, "server_stopped");
+    if let Err(error) = tokio::time::timeout(close_timeout, logs::close(shared)).await {
+        log_event!(warn, "partition_close_failed", %error);
+    }
+    log_event!(info, "lifecycle_stopped");
+}

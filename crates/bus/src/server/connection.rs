@@ -1,0 +1,144 @@
+//! The task of one connection, and its reading half.
+
+use std::future::poll_fn;
+use std::io;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use plerion_evento_wire::{Decoder, FrameError, Limits};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsAcceptor;
+
+use super::link::Link;
+use super::shared::Shared;
+use super::writer::Writer;
+use crate::message::Millis;
+use crate::router::Action;
+
+/// Serves a connection until it ends, then reports what was never written to it.
+pub(super) async fn run(shared: Rc<Shared>, link: Rc<Link>, socket: TcpStream) {
+    let result = tokio::select! {
+        biased;
+        () = link.abort.notified() => Ok(()),
+        result = serve(&shared, &link, socket) => result,
+    };
+    let (channel, error) = (link.session.0, result.err().map(|error| error.to_string()));
+    log_event!(info, "channel_inactive", channel, error);
+    shared.links.borrow_mut().remove(&link.session);
+    shared.update(|engine| engine.router.disconnected(link.session, link.take_unsent()));
+}
+
+async fn serve(shared: &Shared, link: &Link, mut socket: TcpStream) -> io::Result<()> {
+    socket.set_nodelay(true)?;
+    socket2::SockRef::from(&socket).set_keepalive(true)?;
+    match &shared.config.tls {
+        None => exchange(shared, link, socket.split()).await,
+        // Boxed so that plain connections do not pay for the TLS state.
+        Some(config) => Box::pin(serve_tls(shared, link, TlsAcceptor::from(config()), socket)).await,
+    }
+}
+
+async fn serve_tls(shared: &Shared, link: &Link, acceptor: TlsAcceptor, socket: TcpStream) -> io::Result<()> {
+    let stream = acceptor.accept(socket).await.inspect_err(|error| {
+        log_event!(warn, "tls_handshake_failed", channel = link.session.0, %error);
+        shared.update(|engine| engine.router.counters.rejected_handshakes += 1);
+    })?;
+    exchange(shared, link, tokio::io::split(stream)).await
+}
+
+async fn exchange(
+    shared: &Shared,
+    link: &Link,
+    (input, output): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
+) -> io::Result<()> {
+    let (mut reader, mut writer) = (Reader::new(shared, link), Writer::new(shared, link, output));
+    // Reading first notices a closed socket before a request is written to it.
+    tokio::select! {
+        biased;
+        result = reader.run(input) => result,
+        result = writer.run() => result,
+    }
+}
+
+struct Reader<'a> {
+    shared: &'a Shared,
+    link: &'a Link,
+    decoder: Decoder,
+    /// The limits that apply after the handshake, until they do.
+    full_limits: Option<Limits>,
+}
+
+impl<'a> Reader<'a> {
+    fn new(shared: &'a Shared, link: &'a Link) -> Self {
+        let limits = Limits { max_frame: shared.config.max_frame_bytes, ..Limits::default() };
+        let decoder = Decoder::new(limits.before_handshake(), shared.reassembly.clone());
+        Self { shared, link, decoder, full_limits: Some(limits) }
+    }
+
+    async fn run(&mut self, mut input: impl AsyncRead + Unpin) -> io::Result<()> {
+        // A connection that always has input gives way to the others after each buffer's worth.
+        let quantum = self.shared.read_buffer.borrow().len();
+        let mut since_yield = 0;
+        loop {
+            while !self.link.may_read() {
+                self.link.wake_reader.notified().await;
+            }
+            match poll_fn(|context| self.poll_read(&mut input, context)).await? {
+                0 => return Ok(()),
+                read => since_yield += read,
+            }
+            if since_yield >= quantum {
+                since_yield = 0;
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+
+    fn poll_read(
+        &mut self,
+        input: &mut (impl AsyncRead + Unpin),
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<usize>> {
+        let mut buffer = self.shared.read_buffer.borrow_mut();
+        let mut buffer = ReadBuf::new(&mut buffer);
+        ready!(Pin::new(input).poll_read(context, &mut buffer))?;
+        let now = self.shared.now();
+        self.link.liveness.borrow_mut().last_read = now;
+        if let Err(error) = self.decode(buffer.filled(), now) {
+            self.reject(error, now);
+        }
+        self.shared.publish();
+        Poll::Ready(Ok(buffer.filled().len()))
+    }
+
+    fn decode(&mut self, mut bytes: &[u8], now: Millis) -> Result<(), FrameError> {
+        let time = Duration::from_millis(now);
+        while !self.link.is_closing()
+            && let Some(body) = self.decoder.decode(&mut bytes, time)?
+        {
+            self.shared.step(now, |engine| engine.router.receive(self.link.session, body));
+            if let Some(limits) = self.full_limits.take_if(|_| self.link.is_authenticated()) {
+                self.decoder.set_limits(limits);
+            }
+        }
+        self.decoder.expire(time);
+        for expired in self.decoder.take_expired() {
+            log_event!(warn, "chunk_stream_expired", stream = %expired.stream, bytes = expired.bytes);
+        }
+        Ok(())
+    }
+
+    fn reject(&self, error: FrameError, now: Millis) {
+        let (frame_type, limit) = match error {
+            FrameError::UnknownFrameType(frame_type) => (Some(frame_type), None),
+            FrameError::TooManyStreams { limit } | FrameError::MessageTooLarge { limit } => (None, Some(limit)),
+            _ => (None, None),
+        };
+        log_event!(error, error.event(), "type" = frame_type, limit, channel = self.link.session.0, %error);
+        self.shared.step(now, |engine| engine.router.counters.protocol_errors += 1);
+        self.link.apply(Action::Abort, now);
+    }
+}

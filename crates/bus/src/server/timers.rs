@@ -1,0 +1,56 @@
+//! The one timer of the bus: deadlines, heartbeats and maintenance.
+
+use std::rc::Rc;
+
+use super::link::Link;
+use super::liveness::Alarm;
+use super::shared::Shared;
+use crate::router::{Action, Router};
+
+pub(super) async fn run(shared: Rc<Shared>) {
+    loop {
+        tokio::time::sleep(shared.config.check_interval).await;
+        shared.update(|engine| {
+            for link in shared.links.borrow().values() {
+                if let Some(alarm) = link.check(&shared.config, engine.router.now) {
+                    raise(alarm, link, &mut engine.router);
+                }
+            }
+            engine.tick();
+        });
+    }
+}
+
+fn raise(alarm: Alarm, link: &Link, router: &mut Router) {
+    let (session, channel) = (link.session, link.session.0);
+    match alarm {
+        Alarm::WriteIdle => router.ping(session),
+        Alarm::ReadIdle { silent_for } => {
+            log_event!(warn, "reader_idle_close", channel, reason = "heartbeat_timeout");
+            router.heartbeat_timeout(session, silent_for);
+        }
+        Alarm::HandshakeTimeout => {
+            log_event!(warn, "handshake_timeout", channel);
+            router.counters.timed_out_sessions += 1;
+            link.apply(Action::Abort, router.now);
+        }
+        Alarm::CloseTimeout => {
+            log_event!(warn, "child_close_timeout", channel);
+            link.apply(Action::Abort, router.now);
+        }
+        Alarm::Degraded { flaps } => {
+            let pending = link.unwritten_bytes();
+            log_event!(warn, "backpressure_sustained", channel, pendingBytes = pending, flapsSinceLast = flaps);
+            log_transition(channel, "CONNECTED", "DEGRADED", "backpressure");
+            router.set_degraded(session, true);
+        }
+        Alarm::Recovered => {
+            log_transition(channel, "DEGRADED", "CONNECTED", "writable");
+            router.set_degraded(session, false);
+        }
+    }
+}
+
+fn log_transition(connection: u64, from: &str, to: &str, reason: &str) {
+    log_event!(info, "state_transition", connection, %from, %to, reason);
+}
