@@ -6,21 +6,21 @@ use std::path::PathBuf;
 /// A scenario and its settings.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum Args {
-    /// Publish as fast as receipts allow.
+    /// Measure publish throughput and latency.
     Publish(PublishArgs),
-    /// Consume what a subscription has not seen yet, as fast as it comes.
+    /// Measure how fast a subscription's backlog drains.
     Consume(ConsumeArgs),
-    /// Publish at a fixed rate and measure how long receipts and deliveries take.
+    /// Measure publish and end-to-end latency at a fixed rate.
     E2e(E2eArgs),
-    /// Open and close a producer on each of many topics.
+    /// Measure topic creation: open and close a producer on many topics.
     Topics(TopicsArgs),
-    /// Share one topic's keys among several consumers.
+    /// Measure a Key_Shared subscription with several consumers.
     Keyshared(KeysharedArgs),
-    /// Deliver one topic to several subscriptions.
+    /// Measure delivery of one topic to many subscriptions.
     Fanout(FanoutArgs),
-    /// Read a topic from its beginning while it is being written.
+    /// Measure how fast a reader catches up with a live producer.
     Catchup(CatchupArgs),
-    /// Append to the journal of a broker without a broker, and read it back: what a disk bears.
+    /// Measure the disk: write and read the journal directly, without a broker.
     Journal(JournalArgs),
 }
 
@@ -47,11 +47,11 @@ pub struct Target {
     #[arg(default_value = "127.0.0.1:6650")]
     pub address: String,
 
-    /// Topic to use. With several, each is this name with a number behind it.
+    /// Topic name; with several topics, the prefix of their numbered names.
     #[arg(long, default_value = "persistent://public/default/bench")]
     pub topic: String,
 
-    /// Print the figures as one JSON object.
+    /// Print the results as one JSON object.
     #[arg(long)]
     pub json: bool,
 }
@@ -59,15 +59,15 @@ pub struct Target {
 /// What is published.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Load {
-    /// Bytes of a message.
+    /// Message size in bytes.
     #[arg(long, default_value_t = 1024)]
     pub size: usize,
 
-    /// Messages sent together as one entry; 1 sends them singly.
+    /// Messages per batch; 1 disables batching.
     #[arg(long, default_value = "1")]
     pub batch: NonZeroU32,
 
-    /// Sends without a receipt that are allowed at a time, over all connections.
+    /// Maximum sends in flight, over all connections.
     #[arg(long, default_value = "1024")]
     pub outstanding: NonZeroU32,
 }
@@ -75,11 +75,11 @@ pub struct Load {
 /// For how long, and how fast.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Schedule {
-    /// Seconds that are measured.
+    /// Duration of the measurement in seconds.
     #[arg(long, default_value = "10")]
     pub seconds: NonZeroU64,
 
-    /// Seconds before those, which are not.
+    /// Duration of the unmeasured warm-up in seconds.
     #[arg(long, default_value_t = 2)]
     pub warmup: u64,
 }
@@ -97,19 +97,19 @@ pub struct PublishArgs {
     #[allow(missing_docs)]
     pub schedule: Schedule,
 
-    /// Topics that are published to in turn.
+    /// Number of topics, published to round-robin.
     #[arg(long, default_value = "1")]
     pub topics: NonZeroU32,
 
-    /// Connections that share the topics, or each of which has a producer on one if there are fewer topics.
+    /// Number of connections; with fewer topics than connections, topics get several producers.
     #[arg(long, default_value = "1")]
     pub connections: NonZeroU32,
 
-    /// Messages a second over all connections; as many as possible unless given.
+    /// Messages per second over all connections; unlimited by default.
     #[arg(long)]
     pub rate: Option<NonZeroU64>,
 
-    /// Make this subscription first, so that the messages are kept for `consume`.
+    /// Create this subscription first, to retain the messages for `consume`.
     #[arg(long, value_name = "SUBSCRIPTION")]
     pub keep: Option<String>,
 }
@@ -121,23 +121,23 @@ pub struct ConsumeArgs {
     #[allow(missing_docs)]
     pub target: Target,
 
-    /// Topics to consume.
+    /// Number of topics.
     #[arg(long, default_value = "1")]
     pub topics: NonZeroU32,
 
-    /// Connections that share the topics.
+    /// Number of connections to spread the topics over.
     #[arg(long, default_value = "1")]
     pub connections: NonZeroU32,
 
-    /// The subscription; starts at the beginning of the topic if it is new.
+    /// Subscription name; a new subscription starts at the earliest message.
     #[arg(long, default_value = "bench")]
     pub subscription: String,
 
-    /// Messages a consumer may hold unprocessed.
+    /// Receiver queue size of each consumer, in messages.
     #[arg(long, default_value = "2000")]
     pub queue: NonZeroU32,
 
-    /// Messages after which to stop; unless given, when none has come for a second.
+    /// Stop after this many messages; by default, after one second without any.
     #[arg(long)]
     pub messages: Option<NonZeroU64>,
 }
@@ -155,11 +155,11 @@ pub struct E2eArgs {
     #[allow(missing_docs)]
     pub schedule: Schedule,
 
-    /// Topics that are published to in turn.
+    /// Number of topics, published to round-robin.
     #[arg(long, default_value = "1")]
     pub topics: NonZeroU32,
 
-    /// Messages a second.
+    /// Messages per second.
     #[arg(long, default_value = "2000")]
     pub rate: NonZeroU64,
 }
@@ -171,15 +171,15 @@ pub struct TopicsArgs {
     #[allow(missing_docs)]
     pub target: Target,
 
-    /// Topics to open.
+    /// Number of topics.
     #[arg(long, default_value = "10000")]
     pub topics: NonZeroU32,
 
-    /// Connections that share them; each opens one topic at a time.
+    /// Number of connections; each opens one topic at a time.
     #[arg(long, default_value = "1")]
     pub connections: NonZeroU32,
 
-    /// Leave the producers open until all topics are.
+    /// Keep all producers open until the end.
     #[arg(long)]
     pub hold: bool,
 }
@@ -197,15 +197,15 @@ pub struct KeysharedArgs {
     #[allow(missing_docs)]
     pub schedule: Schedule,
 
-    /// Consumers of the subscription, each on a connection of its own.
+    /// Number of consumers, each on its own connection.
     #[arg(long, default_value = "4")]
     pub consumers: NonZeroU32,
 
-    /// Keys, used in turn.
+    /// Number of keys, used round-robin.
     #[arg(long, default_value = "1000")]
     pub keys: NonZeroU32,
 
-    /// Messages a second; as many as possible unless given.
+    /// Messages per second; unlimited by default.
     #[arg(long)]
     pub rate: Option<NonZeroU64>,
 }
@@ -223,15 +223,15 @@ pub struct FanoutArgs {
     #[allow(missing_docs)]
     pub schedule: Schedule,
 
-    /// Subscriptions, each with one consumer.
+    /// Number of subscriptions, each with one consumer.
     #[arg(long, default_value = "10")]
     pub subscriptions: NonZeroU32,
 
-    /// Connections that share the consumers.
+    /// Number of connections to spread the consumers over.
     #[arg(long, default_value = "1")]
     pub connections: NonZeroU32,
 
-    /// Messages a second; as many as possible unless given.
+    /// Messages per second; unlimited by default.
     #[arg(long)]
     pub rate: Option<NonZeroU64>,
 }
@@ -246,15 +246,15 @@ pub struct CatchupArgs {
     #[allow(missing_docs)]
     pub load: Load,
 
-    /// Messages a second.
+    /// Messages per second.
     #[arg(long, default_value = "20000")]
     pub rate: NonZeroU64,
 
-    /// Seconds of backlog that are written before the reader starts.
+    /// Seconds of backlog to publish before the reader starts.
     #[arg(long, default_value = "10")]
     pub lead: NonZeroU64,
 
-    /// Seconds that the reader is given to reach the end.
+    /// Timeout for the reader to catch up, in seconds.
     #[arg(long, default_value = "30")]
     pub limit: NonZeroU64,
 }
@@ -262,19 +262,19 @@ pub struct CatchupArgs {
 /// Settings of `journal`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct JournalArgs {
-    /// Where to write: the files are made in a new directory in there, which is removed in the end.
+    /// A directory on the disk to measure; a temporary subdirectory is created and removed.
     #[arg(default_value = ".")]
     pub directory: PathBuf,
 
-    /// Bytes of an entry.
+    /// Entry size in bytes.
     #[arg(long, default_value = "1024")]
     pub size: NonZeroU32,
 
-    /// Ledgers that are appended to in turn.
+    /// Number of ledgers, appended to round-robin.
     #[arg(long, default_value = "1")]
     pub ledgers: NonZeroU32,
 
-    /// Entries that may be on their way at a time.
+    /// Maximum appends in flight.
     #[arg(long, default_value = "1024")]
     pub outstanding: NonZeroU32,
 
@@ -282,7 +282,7 @@ pub struct JournalArgs {
     #[allow(missing_docs)]
     pub schedule: Schedule,
 
-    /// Print the figures as one JSON object.
+    /// Print the results as one JSON object.
     #[arg(long)]
     pub json: bool,
 }
