@@ -1,81 +1,132 @@
-//! `plerion admin`: looking after a cluster, under the names of `pulsar-admin`.
+//! `plerion admin`: cluster administration, with the verbs and options of `pulsar-admin`.
 
 mod brokers;
+mod bus;
+mod clusters;
+mod dynamic_config;
 mod entries;
+mod isolation;
 mod ledgers;
+mod load_balancer;
 mod metadata;
-mod rest;
-
-use std::path::PathBuf;
+mod namespaces;
+mod policies;
+mod schemas;
+mod subscriptions;
+mod tenants;
+mod topics;
 
 use clap::{Args, Subcommand};
 use plerion_config::Settings;
 use plerion_ledger::LedgerId;
 
-use crate::configuration::{self, Given};
 use crate::failure::Failure;
+use crate::output::{Format, Output};
+use crate::rest::{Client, RestOptions};
+use crate::server::runtime;
+
+/// The multi-letter short options of `pulsar-admin`, and the long options they stand for.
+pub(crate) const SPELLINGS: [(&str, &str); 8] = [
+    ("-bd", "--byte-dispatch-rate"),
+    ("-bt", "--bundle-type"),
+    ("-dt", "--dispatch-rate-period"),
+    ("-lt", "--limitTime"),
+    ("-md", "--msg-dispatch-rate"),
+    ("-san", "--split-algorithm-name"),
+    ("-sb", "--split-boundaries"),
+    ("-ttl", "--messageTTL"),
+];
 
 /// Arguments of `plerion admin`.
 #[derive(Debug, Args)]
 pub(crate) struct AdminArguments {
-    /// The configuration file of a broker of the cluster.
-    #[arg(short, long = "config", value_name = "FILE", global = true)]
-    config: Option<PathBuf>,
+    #[command(flatten)]
+    connection: RestOptions,
 
-    /// Set a key, such as metadataStoreUrl=zk:HOST:PORT, whatever file and environment say. May be repeated.
-    #[arg(long, value_name = "KEY=VALUE", global = true)]
-    set: Vec<String>,
-
-    /// Where a broker's REST interface is. It is asked as brokers ask each other: by the keys brokerClient….
-    #[arg(long, value_name = "URL", default_value = "http://localhost:8080", global = true)]
-    admin_url: String,
+    /// Output format [default: table on a terminal, json otherwise].
+    #[arg(long, value_name = "FORMAT", global = true, help_heading = "Output")]
+    format: Option<Format>,
 
     #[command(subcommand)]
-    what: What,
+    command: Command,
 }
 
-/// What to look after.
 #[derive(Debug, Subcommand)]
-enum What {
-    /// List ledgers on bookies with their state, quorums and ensembles.
+enum Command {
+    /// Manage brokers, their settings and bundle moves in progress.
+    #[command(subcommand)]
+    Brokers(brokers::Brokers),
+    /// Inspect load-balancing decisions and try other policies.
+    #[command(subcommand)]
+    LoadBalancer(load_balancer::LoadBalancer),
+    /// Inspect the server bus and manage its event consumers.
+    #[command(subcommand)]
+    Bus(bus::Bus),
+    /// Manage clusters and failure domains.
+    #[command(subcommand)]
+    Clusters(clusters::Clusters),
+    /// Manage tenants.
+    #[command(subcommand)]
+    Tenants(tenants::Tenants),
+    /// Manage namespaces, their bundles and their policies.
+    #[command(subcommand)]
+    Namespaces(namespaces::Namespaces),
+    /// Manage topics, their subscriptions and their policies.
+    #[command(subcommand, visible_alias = "topicPolicies")]
+    Topics(topics::Topics),
+    /// Manage the schemas of topics.
+    #[command(subcommand)]
+    Schemas(schemas::Schemas),
+    /// Manage namespace isolation policies.
+    #[command(subcommand)]
+    NsIsolationPolicy(isolation::Isolation),
+    #[command(flatten)]
+    DynamicConfig(dynamic_config::DynamicConfig),
+    /// List BookKeeper ledgers with their state, quorums and ensembles.
     Ledgers {
-        /// Only the ledgers of this topic, which a broker is asked for.
+        /// List only this topic's ledgers; requires a running broker.
         topic: Option<String>,
     },
-    /// Print the entries of a ledger on bookies, until it is closed. Its writer is not disturbed.
+    /// Tail a BookKeeper ledger until it is closed, without fencing its writer.
     Entries {
-        /// The ledger's number.
+        /// The ledger ID.
         ledger: u64,
         /// The first entry to print.
         #[arg(long, value_name = "ENTRY", default_value_t = 0)]
         first: u64,
     },
-    /// Look after the brokers and the moves of bundles.
-    #[command(subcommand)]
-    Brokers(brokers::Brokers),
     /// Read the metadata store.
     #[command(subcommand)]
     Metadata(metadata::Metadata),
 }
 
-/// Does what was asked; gives what is to be printed.
+/// Runs the command and returns the bytes to print.
 pub(crate) fn run(arguments: &AdminArguments) -> Result<Vec<u8>, Failure> {
-    let given = Given { config: arguments.config.as_deref(), set: &arguments.set, named: &[] };
-    let settings: Settings = configuration::load(&given, std::env::vars_os())?;
-    let runtime = crate::server::runtime()?;
-    let rest = rest::Rest { settings: &settings, url: &arguments.admin_url };
-    match &arguments.what {
-        What::Ledgers { topic } => {
-            let topic = topic.as_deref().map(|topic| rest::ledgers_of(&rest, topic)).transpose()?;
-            runtime.block_on(ledgers::list(&settings, topic)).map(String::into_bytes)
+    let settings = arguments.connection.client.settings()?;
+    let client = || Client::new(&arguments.connection.admin_url, &settings);
+    let output = match &arguments.command {
+        Command::Brokers(command) => command.run(&client()?, arguments.format)?,
+        Command::LoadBalancer(command) => command.run(&client()?)?,
+        Command::Bus(command) => command.run(&client()?)?,
+        Command::Clusters(command) => command.run(&client()?)?.into(),
+        Command::Tenants(command) => command.run(&client()?)?.into(),
+        Command::Namespaces(command) => command.run(&client()?)?.into(),
+        Command::Topics(command) => command.run(&client()?)?,
+        Command::Schemas(command) => Output::Json(command.run(&client()?)?),
+        Command::NsIsolationPolicy(command) => command.run(&client()?)?,
+        Command::DynamicConfig(command) => command.run(&client()?)?,
+        Command::Ledgers { topic } => {
+            let only = topic.as_deref().map(|topic| topics::ledgers(&client()?, topic)).transpose()?;
+            Output::text(runtime()?.block_on(ledgers::list(&settings, only))?)
         }
-        What::Entries { ledger, first } => {
-            let mut out = std::io::stdout().lock();
-            let following = entries::follow(&settings, LedgerId(*ledger), *first, &mut out);
-            let followed = tokio::task::LocalSet::new().block_on(&runtime, following);
-            followed.map(|()| Vec::new())
-        }
-        What::Brokers(what) => brokers::run(&rest, what).map(String::into_bytes),
-        What::Metadata(what) => runtime.block_on(metadata::run(&settings, what)),
-    }
+        Command::Entries { ledger, first } => tail(&settings, LedgerId(*ledger), *first)?,
+        Command::Metadata(command) => Output::Raw(runtime()?.block_on(metadata::run(&settings, command))?),
+    };
+    Ok(output.render(arguments.format.unwrap_or_else(Format::of_stdout)))
+}
+
+fn tail(settings: &Settings, ledger: LedgerId, first: u64) -> Result<Output, Failure> {
+    let (runtime, mut stdout) = (runtime()?, std::io::stdout().lock());
+    tokio::task::LocalSet::new().block_on(&runtime, entries::follow(settings, ledger, first, &mut stdout))?;
+    Ok(Output::Raw(Vec::new()))
 }

@@ -7,10 +7,12 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::admin::AdminArguments;
 use crate::broker::BrokerArguments;
+use crate::client::ClientArguments;
 use crate::data_directory::Wipe;
 use crate::demo::Demo;
 use crate::failure::EXIT_CODES;
-use crate::initialize::{InitializeArguments, SPELLINGS};
+use crate::initialize::InitializeArguments;
+use crate::monitor::MonitorArguments;
 
 #[cfg(test)]
 mod tests;
@@ -32,7 +34,11 @@ pub(crate) enum Verb {
     /// Initialize the metadata of a new cluster; existing records are kept.
     InitializeClusterMetadata(InitializeArguments),
     /// Administer a cluster.
-    Admin(AdminArguments),
+    Admin(Box<AdminArguments>),
+    /// Produce, consume or read messages.
+    Client(ClientArguments),
+    /// Print the brokers' load reports as they change.
+    Monitor(MonitorArguments),
     /// Print the configuration reference.
     Config(Config),
     /// Inspect the data directory of a stopped broker.
@@ -166,13 +172,21 @@ pub(crate) enum LogFormat {
 impl Arguments {
     /// The arguments of this process; ends it with help or an error message where they ask for it.
     pub(crate) fn parse() -> Self {
-        Self::parse_from(std::env::args_os().map(spell_out))
+        Self::parse_from(spell_out(std::env::args_os()))
     }
 }
 
-/// Turns the spellings of Pulsar that are no usual ones (`-nfw`) into usual ones.
-fn spell_out(argument: OsString) -> OsString {
-    let standalone = [("-nfw", "--no-functions-worker"), ("-nss", "--no-stream-storage")];
-    let found = standalone.iter().chain(&SPELLINGS).find(|(short, _)| argument == *short);
-    found.map_or(argument, |(_, long)| long.into())
+/// Replaces Pulsar's multi-letter short options (`-nfw`), which clap cannot parse, with their long forms.
+fn spell_out(arguments: impl IntoIterator<Item = OsString>) -> impl Iterator<Item = OsString> {
+    let arguments: Vec<OsString> = arguments.into_iter().collect();
+    let spellings: &[(&str, &str)] = match arguments.get(1).and_then(|verb| verb.to_str()) {
+        Some("standalone") => &[("-nfw", "--no-functions-worker"), ("-nss", "--no-stream-storage")],
+        Some("initialize-cluster-metadata") => &crate::initialize::SPELLINGS,
+        Some("admin") => &crate::admin::SPELLINGS,
+        _ => &[],
+    };
+    arguments.into_iter().map(move |argument| {
+        let found = spellings.iter().find(|(short, _)| argument == *short);
+        found.map_or(argument, |(_, long)| long.into())
+    })
 }

@@ -134,6 +134,9 @@ pub(crate) enum Failure {
     /// `plerion simulate` cannot be run like this.
     #[error(transparent)]
     Simulate(#[from] plerion_sim::SimulateError),
+    /// `plerion client` failed.
+    #[error(transparent)]
+    Client(#[from] crate::client::Error),
     /// A demonstration failed.
     #[error("demo failed: {0}")]
     Demo(#[from] Box<dyn std::error::Error + Send + Sync>),
@@ -162,6 +165,7 @@ impl Failure {
             | Self::Restore(_)
             | Self::Bench(_)
             | Self::Demo(_)
+            | Self::Client(_)
             | Self::MetadataStore(_)
             | Self::MetadataAnswer(_)
             | Self::NoBookies { .. }

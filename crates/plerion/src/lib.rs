@@ -6,6 +6,7 @@
 mod admin;
 mod arguments;
 mod broker;
+mod client;
 mod configuration;
 mod data_directory;
 mod demo;
@@ -14,12 +15,16 @@ mod initialize;
 mod logging;
 mod manual;
 mod metrics;
+mod monitor;
+mod output;
+mod rest;
 mod server;
 mod shared;
 mod shutdown;
 mod simulate;
 mod standalone;
 mod storage;
+mod values;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -65,6 +70,8 @@ fn run(arguments: Arguments, policies: Arc<Registry>) -> Result<(), Failure> {
         }
         Verb::InitializeClusterMetadata(what) => print(initialize::run(&what)?.as_bytes()),
         Verb::Admin(what) => print(&admin::run(&what)?),
+        Verb::Client(arguments) => client::run(&arguments),
+        Verb::Monitor(arguments) => monitor::run(&arguments),
         Verb::Config(options) => print(configuration::reference(&options)?.as_bytes()),
         Verb::Storage(what) => storage::run(&what),
         Verb::Bench(load) => Ok(plerion_bench::run(&load)?),

@@ -11,12 +11,12 @@ use crate::shared;
 /// What to read.
 #[derive(Debug, Subcommand)]
 pub(super) enum Metadata {
-    /// List the names one level below a path.
+    /// List the children of a path.
     Ls {
         /// The path, such as /admin/clusters.
         path: String,
     },
-    /// Print the value of a row, byte for byte.
+    /// Print the raw value of a record.
     Get {
         /// The path, such as /admin/clusters/standalone.
         path: String,

@@ -3,7 +3,7 @@ use clap::CommandFactory;
 use super::*;
 
 fn parse(line: &str) -> Result<Arguments, clap::Error> {
-    Arguments::try_parse_from(line.split(' ').map(OsString::from).map(spell_out))
+    Arguments::try_parse_from(spell_out(line.split(' ').map(OsString::from)))
 }
 
 #[test]
@@ -22,6 +22,10 @@ fn pulsars_spellings_are_taken() {
         "plerion initialize-cluster-metadata -c c1 -md zk:a:2181 -cms zk:a:2181 -uw http://a:8080 -ub pulsar://a:6650",
         "plerion initialize-cluster-metadata --cluster c1 --metadata-store zk:a:2181 -bn 16",
         "plerion admin ledgers persistent://public/default/t --admin-url http://a:8080",
+        "plerion admin brokers list --config broker.conf",
+        "plerion admin -c broker.conf update-dynamic-config --config maxTenants --value 1",
+        "plerion admin brokers delete-dynamic-config -c maxTenants --config-file broker.conf",
+        "plerion admin namespaces split-bundle a/b -bt HOT -u -san topic_count_equally_divide",
         "plerion admin metadata ls / -c broker.conf",
         "plerion standalone --advertised-address broker.example --config standalone.conf",
     ] {
