@@ -104,6 +104,8 @@ impl Sources {
                 (&mut self.pulsar_environment, key)
             } else if let Some(key) = after(PREFIX) {
                 (&mut self.environment, key)
+            } else if let Some(key) = spring_key(&variable, &value) {
+                (&mut self.pulsar_environment, key)
             } else if let Some(key) = intended_key(&variable) {
                 (&mut self.unread_variables, key)
             } else {
@@ -146,6 +148,16 @@ impl Sources {
     }
 }
 
+/// Returns the `evento.*` key that a variable sets in Spring's spelling, such as `EVENTO_SERVER_BUS_AUTH_TOKEN`.
+fn spring_key(variable: &str, value: &str) -> Option<&'static str> {
+    // Kubernetes sets NAME_PORT=tcp://HOST:PORT for every service.
+    if !variable.starts_with("EVENTO_") || value.starts_with("tcp://") {
+        return None;
+    }
+    let normalized = nearest::normalize(variable);
+    key::keys().map(|key| key.name).find(|name| nearest::normalize(name) == normalized)
+}
+
 /// Returns the effective or protective key that an environment variable was probably meant to set.
 fn intended_key(variable: &str) -> Option<&'static str> {
     let normalized = nearest::normalize(variable);
@@ -153,8 +165,8 @@ fn intended_key(variable: &str) -> Option<&'static str> {
     let mut names = key::keys().map(|key| key.name).chain(protections::all().map(|(name, _)| name));
     names.find(|name| match unprefixed {
         Some(unprefixed) => nearest::normalize(name) == unprefixed,
-        // A name like CLUSTER_NAME may belong to any program; only dotted keys are distinctive without a prefix.
-        None => *name == variable || name.contains('.') && nearest::normalize(name) == normalized,
+        // A name like CLUSTER_NAME may belong to any program.
+        None => *name == variable,
     })
 }
 
