@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::TryStreamExt;
 use plerion_managed_log::{OpenMode, Unattended};
 use plerion_resources::names::{NamespaceName, TopicName};
 use plerion_resources::{LOGS_ROOT, Topics};
@@ -71,11 +72,9 @@ async fn visit_all(
     at_once: usize,
     taken: Option<&[BundleName]>,
 ) -> Result<usize, Failure> {
-    let mut after: Option<String> = None;
+    let mut pages = core.metadata.scan_pages(root, PAGE);
     let mut visited = 0;
-    loop {
-        let page = core.metadata.scan(root, after.as_deref(), PAGE).await?;
-        let read = page.len();
+    while let Some(page) = pages.try_next().await? {
         let mut due = Vec::new();
         for (path, record) in page {
             if let Some(name) = Topics::of_log(&path) {
@@ -93,17 +92,14 @@ async fn visit_all(
                     Err(failure) => tracing::debug!(topic = %name, %failure, "not looked after"),
                 }
             }
-            after = Some(path);
         }
         visited += due.len();
         for some in due.chunks(at_once) {
             futures::future::join_all(some.iter().map(|name| visit(core, name.clone(), taken.is_some()))).await;
         }
-        if read < PAGE {
-            return Ok(visited);
-        }
         tokio::time::sleep(PAUSE).await;
     }
+    Ok(visited)
 }
 
 async fn is_due(core: &Core, name: &TopicName, topic: Option<&Unattended>) -> Result<bool, Failure> {

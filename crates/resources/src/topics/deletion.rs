@@ -1,5 +1,7 @@
 //! Deletion marks that another broker can take over after a crash.
 
+use futures::TryStreamExt;
+
 use super::{PARTITIONED_ROOT, PartitionedTopic, Topics};
 use crate::names::TopicName;
 use crate::rows::PAGE;
@@ -33,16 +35,11 @@ impl Topics {
     /// Lists the partitioned topics of all namespaces that are marked as deleted. Unreadable records are not listed.
     pub async fn list_marked(&self) -> Result<Vec<(TopicName, PartitionedTopic)>> {
         let mut marked = Vec::new();
-        let mut after: Option<String> = None;
-        loop {
-            let page = self.store.scan(PARTITIONED_ROOT, after.as_deref(), PAGE).await;
-            let mut page = page.map_err(|error| Error::of_store(error, "partitioned topics"))?;
+        let mut pages = self.store.scan_pages(PARTITIONED_ROOT, PAGE);
+        while let Some(page) = pages.try_next().await.map_err(|error| Error::of_store(error, "partitioned topics"))? {
             marked.extend(page.iter().filter_map(|(path, record)| parse_marked(path, &record.value)));
-            if page.len() < PAGE {
-                return Ok(marked);
-            }
-            after = page.pop().map(|(path, _)| path);
         }
+        Ok(marked)
     }
 }
 
