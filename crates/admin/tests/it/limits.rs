@@ -43,6 +43,18 @@ async fn new_names_are_limited() {
 }
 
 #[tokio::test]
+async fn commands_with_oversized_names_are_rejected() {
+    let world = World::start().await;
+    let mut client = Client::connect(&world).await;
+    for (length, limit) in [(1_025, "the limit is 1024"), (1_100_000, "the limit is 65536")] {
+        assert!(client.try_produce(&"x".repeat(length), 1).await.unwrap_err().ends_with(limit));
+    }
+    let error = client.try_subscribe("t", &"x".repeat(70_000), 1).await.unwrap_err();
+    assert!(error.starts_with("Subscription name is too long"), "{error}");
+    assert_eq!(world.get(TOPICS).await.json(), json!([]));
+}
+
+#[tokio::test]
 async fn existing_topic_with_a_long_name_stays_usable() {
     let world = World::start().await;
     let name = "x".repeat(3_000);

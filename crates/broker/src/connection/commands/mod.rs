@@ -5,10 +5,7 @@
 use std::future::Future;
 use std::rc::Rc;
 
-use plerion_auth::Operation;
-use plerion_resources::names::TopicName;
 use plerion_topic::ConnectionId;
-use plerion_wire::ServerError;
 use plerion_wire::proto::BaseCommand;
 use plerion_wire::proto::base_command::Type;
 
@@ -18,6 +15,7 @@ use crate::failure::Failure;
 use crate::mesh::Message;
 use crate::shard::Shard;
 
+mod admission;
 mod consuming;
 mod listing;
 mod lookup;
@@ -44,28 +42,6 @@ impl Caller {
         let connection = shard.switchboard.connection(connection.key)?;
         let running = Rc::new(Running::begin(&connection));
         Some(Self { shard: shard.clone(), connection, _running: running })
-    }
-
-    /// The topic a client names.
-    ///
-    /// # Errors
-    /// What is wrong with the name.
-    fn topic(&self, name: &str) -> Result<TopicName, Failure> {
-        name.parse::<TopicName>()
-            .map_err(|error| Failure::new(ServerError::InvalidTopicName, format!("Invalid topic name: {error}")))
-    }
-
-    /// Whether the client may do `operation`.
-    ///
-    /// # Errors
-    /// The refusal it gets otherwise.
-    async fn authorize(&self, operation: &Operation<'_>) -> Result<(), Failure> {
-        let (role, proxy) = self.connection.principal();
-        if self.shard.core.allows(&role, proxy.as_ref(), operation).await? {
-            Ok(())
-        } else {
-            Err(Failure::new(ServerError::AuthorizationError, operation.refusal()))
-        }
     }
 
     /// Sends `answer`, or the error that answers request `request_id`.
@@ -108,6 +84,10 @@ pub(super) fn handle(shard: &Rc<Shard>, connection: &Rc<Connection>, command: Ba
         _ => Running::begin(connection),
     };
     let caller = Caller { shard: shard.clone(), connection: connection.clone(), _running: Rc::new(running) };
+    if let Some((request_id, failure)) = admission::find_oversized(&command) {
+        caller.fail(request_id, &failure);
+        return Ok(());
+    }
     macro_rules! body {
         ($field:ident) => {
             match command.$field {
