@@ -16,7 +16,7 @@ import trustme
 
 import certificates
 from broker import eventually
-from conftest import connect
+from conftest import connect, connected
 
 SECRET = b"0123456789abcdef0123456789abcdef"
 # Made by `openssl passwd -apr1`: joe may come with the password `password`.
@@ -223,3 +223,22 @@ def test_admin_changes_and_denials_are_logged(files, space):
     for tenant, status in [("acme", 401), ("absent", 404)]:
         assert requests.get(f"{HTTP}/admin/v2/namespaces/{tenant}", headers=bearer("audited")).status_code == status
         wait_for_log(files, "access_denied", 'role="audited"', f"namespaces/{tenant}")
+
+
+def test_denied_command_is_logged_and_missing_tenant_is_not_found(files, room):
+    with connected(PLAIN, authentication=pulsar.AuthenticationToken(token("outsider") + "\n")) as client:
+        with pytest.raises(pulsar.AuthorizationError):
+            client.create_producer(room)
+        with pytest.raises(pulsar.TopicNotFound):
+            client.create_producer("persistent://absent/one/topic")
+    wait_for_log(files, "access_denied", 'role="outsider"', "client=127.0.0.1:", room)
+
+
+def test_secrets_stay_out_of_responses_and_logs(files):
+    url, key = f"{HTTP}/admin/v2/brokers/configuration", "brokerClientAuthenticationParameters"
+    assert requests.post(f"{url}/{key}/token:hunter2", headers=bearer("root")).ok
+    wait_for_log(files, "admin_request", key)
+    responses = [requests.get(f"{url}/{view}", headers=bearer("root")) for view in ("runtime", "values")]
+    assert [response.json()[key] for response in responses] == ["********"] * 2
+    shown = "".join(response.text for response in responses) + (files / "broker" / "log").read_text()
+    assert "hunter2" not in shown and base64.b64encode(SECRET).decode() not in shown

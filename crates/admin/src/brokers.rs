@@ -68,6 +68,7 @@ async fn version(_at: Permitted<Cluster>) -> &'static str {
 async fn internal_configuration(at: Permitted<Cluster>) -> Json<Value> {
     let settings = at.broker.settings().current();
     let store = settings.value("metadataStoreUrl").filter(|url| !url.is_empty()).unwrap_or("embedded");
+    let store = plerion_config::redact("metadataStoreUrl", store);
     Json(json!({
         "zookeeperServers": store, "configurationStoreServers": store, "metadataStoreUrl": store,
         "configurationMetadataStoreUrl": store, "ledgersRootPath": "", "stateStorageServiceUrl": null,

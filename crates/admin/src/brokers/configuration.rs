@@ -7,6 +7,7 @@ use axum::Json;
 use axum::http::StatusCode;
 use futures::StreamExt;
 use plerion_broker::Handle;
+use plerion_config::redact;
 use plerion_placement::ManagerKind;
 
 use crate::document::Document;
@@ -42,7 +43,7 @@ pub async fn restore(broker: &Handle) -> Result<(), RestoreError> {
     let changes: Option<Changes> = Document::new(broker.metadata(), PATH).read().await.map_err(RestoreError)?;
     for (name, value) in changes.unwrap_or_default() {
         if let Err(problems) = broker.settings().set(&name, &value) {
-            tracing::warn!(name, value, %problems, "setting changed at run time is not followed");
+            tracing::warn!(name, %problems, "setting changed at run time is not followed");
         }
     }
     broker.settings_changed();
@@ -93,13 +94,14 @@ pub(super) async fn dynamic_names(_at: Permitted<Cluster>) -> Json<Vec<&'static 
 
 /// The settings that were changed.
 pub(super) async fn dynamic_values(at: Permitted<Cluster>) -> Json<BTreeMap<&'static str, String>> {
-    Json(at.broker.settings().overrides())
+    let overrides = at.broker.settings().overrides();
+    Json(overrides.into_iter().map(|(name, value)| (name, redact(name, &value).into_owned())).collect())
 }
 
 /// All settings, as they hold now.
 pub(super) async fn runtime(at: Permitted<Cluster>) -> Json<BTreeMap<&'static str, String>> {
     let settings = at.broker.settings().current();
-    Json(settings.values().map(|(name, value)| (name, value.to_owned())).collect())
+    Json(settings.values().map(|(name, value)| (name, redact(name, value).into_owned())).collect())
 }
 
 pub(super) async fn set(at: Permitted<Cluster>) -> Result<StatusCode, Refusal> {
