@@ -49,7 +49,8 @@ impl<S: Send + Sync> FromRequest<S> for Text {
 
     async fn from_request(request: Request, _state: &S) -> Result<Self, Refusal> {
         let bytes = whole(request.into_body()).await?;
-        let text = std::str::from_utf8(&bytes).map_err(|_| Refusal::malformed("The body is not UTF-8"))?.trim();
+        let text =
+            std::str::from_utf8(&bytes).map_err(|_| Refusal::malformed("The request body is not valid UTF-8"))?.trim();
         Ok(Self(serde_json::from_str(text).unwrap_or_else(|_| text.to_owned())))
     }
 }
@@ -58,7 +59,7 @@ impl<S: Send + Sync> FromRequest<S> for Text {
 pub(crate) async fn whole(body: axum::body::Body) -> Result<bytes::Bytes, Refusal> {
     // One that says that it is too long is not read at all.
     if body.size_hint().lower() > LONGEST {
-        return Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, format!("A body may have {LONGEST} bytes")));
+        return Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, format!("The request body exceeds {LONGEST} bytes")));
     }
     let bytes = bytes::Bytes::from_request(Request::new(body), &()).await;
     bytes.map_err(|rejection| Refusal::new(rejection.status(), rejection.body_text()))
@@ -84,7 +85,7 @@ pub(crate) fn lenient_integer<'de, D: Deserializer<'de>>(from: D) -> Result<i64,
         type Value = i64;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("an integer, or a string that is one")
+            f.write_str("an integer or a numeric string")
         }
 
         fn visit_i64<E: serde::de::Error>(self, value: i64) -> Result<i64, E> {

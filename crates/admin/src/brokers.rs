@@ -87,7 +87,7 @@ fn require_self(at: &Permitted<Cluster>) -> Result<(), Refusal> {
         return Ok(());
     }
     let is_there = at.broker.brokers().iter().any(|broker| broker == named);
-    Err(Refusal { owner: is_there.then(|| named.into()), ..Refusal::not_found(format!("There is no broker {named}")) })
+    Err(Refusal { owner: is_there.then(|| named.into()), ..Refusal::not_found(format!("Broker {named} not found")) })
 }
 
 /// Ends the broker in order: what it serves is handed over first.

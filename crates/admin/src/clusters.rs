@@ -76,7 +76,7 @@ async fn update(at: Permitted<Cluster>, Body(data): Body<ClusterData>) -> Done {
 async fn delete(at: Permitted<Cluster>) -> Done {
     let cluster = at.params.get("cluster");
     if *cluster == at.broker.settings().current().cluster.name {
-        return Err(Refusal::invalid("Cluster not empty: it is the cluster of this broker"));
+        return Err(Refusal::invalid("Cluster not empty: this broker belongs to it"));
     }
     let deleted = at.broker.resources().clusters().delete(cluster).await;
     deleted.map_err(|error| Refusal::from(error).or_not_found(ABSENT))?;

@@ -38,14 +38,14 @@ impl<'a> Document<'a> {
             };
             change(&mut value);
             let bytes = serde_json::to_vec(&value)
-                .map_err(|error| Refusal::malformed(format!("{} cannot be written as JSON: {error}", self.path)))?;
+                .map_err(|error| Refusal::malformed(format!("Failed to serialize {}: {error}", self.path)))?;
             match self.store.put(&self.path, bytes.into(), expect, PutOptions::PERSISTENT).await {
                 Ok(_) => return Ok(()),
                 Err(error) if error.is_conflict() => {}
                 Err(error) => return Err(error.into()),
             }
         }
-        Err(Refusal::conflict(format!("{} is being changed by others", self.path)))
+        Err(Refusal::conflict(format!("{} was modified concurrently", self.path)))
     }
 
     /// Deletes the row, if it is there.
@@ -58,7 +58,7 @@ impl<'a> Document<'a> {
 
     fn parse<T: DeserializeOwned>(&self, bytes: &[u8]) -> Result<T, Refusal> {
         serde_json::from_slice(bytes).map_err(|error| {
-            let reason = format!("{} cannot be read: {error}", self.path);
+            let reason = format!("Failed to parse {}: {error}", self.path);
             Refusal::new(axum::http::StatusCode::INTERNAL_SERVER_ERROR, reason)
         })
     }

@@ -150,7 +150,7 @@ impl<T: Target> FromRequestParts<Arc<App>> for Permitted<T> {
 
     async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, Refusal> {
         let raw = RawPathParams::from_request_parts(parts, app).await;
-        let raw = raw.map_err(|_| Refusal::malformed("The path is not UTF-8 once decoded"))?;
+        let raw = raw.map_err(|_| Refusal::malformed("The decoded path is not valid UTF-8"))?;
         let values = raw.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         let params = Params { values, route: parts.extensions.get().cloned() };
         let permission = table::required(&parts.method, params.route(), params.get("policy"));

@@ -82,7 +82,7 @@ impl Shape {
                 if value.is_string() {
                     Ok(value)
                 } else {
-                    Err(needs("a text"))
+                    Err(needs("a string"))
                 }
             }
             Self::OneOf(texts) => match value.as_str() {
@@ -91,11 +91,11 @@ impl Shape {
             },
             Self::Texts => match texts(&value) {
                 Some(_) => Ok(value),
-                None => Err(needs("a list of texts")),
+                None => Err(needs("an array of strings")),
             },
             Self::SomeOf(known) => match texts(&value) {
                 Some(given) if given.iter().all(|text| known.contains(text)) => Ok(value),
-                _ => Err(needs(&format!("a list of some of {}", known.join(", ")))),
+                _ => Err(needs(&format!("an array with values from {}", known.join(", ")))),
             },
             Self::Object(read) => read(value),
         }

@@ -86,7 +86,7 @@ pub(crate) async fn ask_through(
     let uri = format!("/admin/v2/{}{rest}{separator}authoritative=true", topic.lookup_name());
     let role = role.0.as_ref().map(ToString::to_string);
     let proxy = proxy.and_then(|Proxy(proxy)| proxy.0.as_ref()).map(ToString::to_string);
-    let mut refusal = Refusal::new(StatusCode::SERVICE_UNAVAILABLE, format!("{topic} is served by nobody for long"));
+    let mut refusal = Refusal::new(StatusCode::SERVICE_UNAVAILABLE, format!("{topic} has no stable owner"));
     for _ in 0..ATTEMPTS {
         let owner = broker.owner(topic).await?;
         let request = PeerRequest {
@@ -106,7 +106,7 @@ pub(crate) async fn ask_through(
             let reason = reason.and_then(|answer| Some(answer.get("reason")?.as_str()?.to_owned()));
             return Err(Refusal::new(status, reason.unwrap_or_default()));
         }
-        refusal = Refusal::new(StatusCode::SERVICE_UNAVAILABLE, format!("{topic} has left {owner}"));
+        refusal = Refusal::new(StatusCode::SERVICE_UNAVAILABLE, format!("{topic} has moved away from {owner}"));
         tokio::time::sleep(PAUSE).await;
     }
     Err(refusal)
@@ -137,10 +137,7 @@ pub(crate) async fn or_ask_with<T: DeserializeOwned>(
             let answer = ask(by, topic, what, body.to_string().into_bytes()).await?;
             let answer = if answer.is_empty() { b"null" } else { &answer[..] };
             let unreadable = |error: serde_json::Error| {
-                Refusal::new(
-                    StatusCode::BAD_GATEWAY,
-                    format!("the answer of another broker is not understood: {error}"),
-                )
+                Refusal::new(StatusCode::BAD_GATEWAY, format!("Invalid response from another broker: {error}"))
             };
             serde_json::from_slice(answer).map_err(unreadable)
         }

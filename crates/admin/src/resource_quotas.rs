@@ -57,7 +57,7 @@ impl Quota {
         let Self { msg_rate_in, msg_rate_out, bandwidth_in, bandwidth_out, memory, .. } = *self;
         let is_valid =
             [msg_rate_in, msg_rate_out, bandwidth_in, bandwidth_out, memory].iter().all(|value| *value > 0.0);
-        if is_valid { Ok(()) } else { Err(Refusal::invalid("Every limit of a quota must be more than 0")) }
+        if is_valid { Ok(()) } else { Err(Refusal::invalid("Every resource quota value must be greater than 0")) }
     }
 }
 
@@ -71,7 +71,7 @@ async fn path(at: &Permitted<Namespace>) -> Result<String, Refusal> {
     let range: BundleRange =
         text.parse().map_err(|error| Refusal::invalid(format!("Invalid bundle range: {error}")))?;
     if !at.broker.bundles(namespace).await?.iter().any(|bundle| bundle.range == range) {
-        return Err(Refusal::invalid(format!("{text} is no bundle of {namespace}")));
+        return Err(Refusal::invalid(format!("{text} is not a bundle of {namespace}")));
     }
     Ok(format!("{ROOT}/namespace/{namespace}/{range}"))
 }

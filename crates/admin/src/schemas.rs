@@ -50,7 +50,7 @@ impl Posted {
         // The absence of a schema has two names.
         let name = if self.kind == "BYTES" { "NONE" } else { &self.kind };
         let schema_type = SchemaType::from_name(name).ok_or_else(|| {
-            Refusal::new(axum::http::StatusCode::UNPROCESSABLE_ENTITY, format!("There is no schema type {}", self.kind))
+            Refusal::new(axum::http::StatusCode::UNPROCESSABLE_ENTITY, format!("Unknown schema type {}", self.kind))
         })?;
         let text = self.schema.unwrap_or_default();
         let data = match schema_type {
@@ -87,8 +87,7 @@ async fn latest(at: Permitted<Topic>) -> Result<Json<Shown>, Refusal> {
 
 async fn one(at: Permitted<Topic>) -> Result<Json<Shown>, Refusal> {
     let text = at.params.get("version");
-    let version =
-        text.parse().map_err(|_| Refusal::malformed(format!("'{text}' is no version: it must be a number")))?;
+    let version = text.parse().map_err(|_| Refusal::malformed(format!("Schema version '{text}' is not a number")))?;
     found(at.broker.resources().schemas().get(&at.target.0, version).await?)
 }
 

@@ -56,8 +56,8 @@ impl Door {
                                 ))
                                 .await;
                         }
-                        Ok(Err(error)) => tracing::debug!(client = %address, %error, "no TLS"),
-                        Err(_) => tracing::debug!(client = %address, "no TLS in time"),
+                        Ok(Err(error)) => tracing::debug!(client = %address, %error, "TLS handshake failed"),
+                        Err(_) => tracing::debug!(client = %address, "TLS handshake timed out"),
                     }
                 });
             }

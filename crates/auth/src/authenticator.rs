@@ -58,7 +58,7 @@ pub fn principal(
         (Some(original), true) if !proxies.contains(original) => {
             Ok((Role(Some(original.into())), Some(Role(Some(role)))))
         }
-        _ => Err(Refused::new("only proxies say for whom they come, and they have to")),
+        _ => Err(Refused::new("a proxy role must send a non-proxy original principal, and other roles must send none")),
     }
 }
 
@@ -96,13 +96,13 @@ impl Authenticator {
             "tls" if self.certificates => {
                 return match credentials.certificate {
                     Some(name) => Ok(Identity::lasting(name)),
-                    None => Err(Refused::new("there is no trusted certificate")),
+                    None => Err(Refused::new("no trusted client certificate was presented")),
                 };
             }
             _ => {}
         }
         let why = || match credentials.method {
-            "" | "none" => "credentials are needed".to_owned(),
+            "" | "none" => "credentials are required".to_owned(),
             other => format!("Unsupported authentication method {other:.64}"),
         };
         self.anonymous.clone().map(Identity::lasting).ok_or_else(|| Refused::new(why()))

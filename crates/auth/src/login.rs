@@ -40,7 +40,7 @@ impl Login {
         let text = |name: &str| read.as_ref()?.get(name)?.as_str();
         match (text("userId"), text("password")) {
             (Some(user), Some(password)) => Ok(Self::Password(format!("{user}:{password}"))),
-            _ => Err(SetupError::invalid(PARAMETERS, r#"a user and a password are {"userId":"…","password":"…"}"#)),
+            _ => Err(SetupError::invalid(PARAMETERS, r#"expected {"userId":"…","password":"…"}"#)),
         }
     }
 
@@ -57,7 +57,7 @@ impl Login {
         };
         match (path("tlsCertFile"), path("tlsKeyFile")) {
             (Some(certificate), Some(key)) => Ok(Self::Certificate(Some((certificate, key)))),
-            _ => Err(SetupError::invalid(PARAMETERS, "a certificate and its key are tlsCertFile:PATH,tlsKeyFile:PATH")),
+            _ => Err(SetupError::invalid(PARAMETERS, "expected tlsCertFile:PATH,tlsKeyFile:PATH")),
         }
     }
 

@@ -91,7 +91,7 @@ impl Tokens {
         if let Some((claim, audience)) = &self.audience
             && !texts(claims.get(claim)).any(|found| found == audience)
         {
-            return Err(Refused::new("the token is for somebody else"));
+            return Err(Refused::new("the token's audience does not match tokenAudience"));
         }
         let role = texts(claims.get(&self.role_claim)).next();
         let role = role.ok_or_else(|| Refused::new(format!("the token has no claim {}", self.role_claim)))?;

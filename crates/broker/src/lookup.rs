@@ -16,7 +16,7 @@ pub(crate) async fn locate(core: &Core, name: &TopicName, listener: Option<&str>
     let _permit = core
         .lookups
         .try_acquire()
-        .map_err(|_| Failure::new(ServerError::TooManyRequests, "too many lookups are being served"))?;
+        .map_err(|_| Failure::new(ServerError::TooManyRequests, "too many concurrent lookup requests"))?;
     if let Some(cluster) = core.cluster.get() {
         core.namespaces.require(name.namespace()).await?;
         return cluster.locate(core, name, listener).await;

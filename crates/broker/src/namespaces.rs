@@ -99,7 +99,7 @@ impl Namespaces {
         })?;
         let bundles = namespaces.bundles(name).await?.value;
         let bundles = Bundles::from_request(&bundles.boundaries)
-            .map_err(|error| Failure::not_ready(format!("the bundles of namespace {name} cannot be read: {error}")))?;
+            .map_err(|error| Failure::not_ready(format!("invalid bundles in namespace {name}: {error}")))?;
         let read = Arc::new(Namespace { policies: Arc::new(policies), bundles });
         let mut known = self.known.write();
         if self.changes() == changes {

@@ -38,8 +38,8 @@ pub(crate) async fn run(core: Arc<Core>) {
     loop {
         match round(&core).await {
             Ok(0) => {}
-            Ok(visited) => tracing::debug!(visited, "looked after topics that nobody uses"),
-            Err(failure) => tracing::warn!(%failure, "topics that nobody uses are not looked after"),
+            Ok(visited) => tracing::debug!(visited, "finished maintenance of unloaded topics"),
+            Err(failure) => tracing::warn!(%failure, "maintenance of unloaded topics failed; will retry"),
         }
         tokio::time::sleep(ROUND).await;
     }
@@ -89,7 +89,7 @@ async fn visit_all(
                 match is_due {
                     Ok(true) => due.push(name),
                     Ok(false) => {}
-                    Err(failure) => tracing::debug!(topic = %name, %failure, "not looked after"),
+                    Err(failure) => tracing::debug!(topic = %name, %failure, "maintenance of unloaded topic failed"),
                 }
             }
         }
@@ -129,7 +129,7 @@ async fn visit(core: &Arc<Core>, name: TopicName, only_opens: bool) {
         let shard = shard.clone();
         tokio::task::spawn_local(async move {
             if let Err(failure) = look_after(&shard, &name, only_opens).await {
-                tracing::debug!(topic = %name, %failure, "not looked after");
+                tracing::debug!(topic = %name, %failure, "maintenance of unloaded topic failed");
             }
             let _ = done.send(());
         });

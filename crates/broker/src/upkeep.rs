@@ -117,7 +117,7 @@ pub(crate) fn ttl(overrides: &Overrides, settings: &Settings) -> Option<Duration
 async fn trim(shard: &Shard, topic: &Rc<Topic>) {
     let retention = retention(&topic.overrides(), &shard.settings());
     if let Err(error) = topic.trim(retention).await {
-        tracing::warn!(topic = %topic.name(), %error, "space not given back");
+        tracing::warn!(topic = %topic.name(), %error, "failed to trim topic");
     }
 }
 
@@ -125,7 +125,7 @@ async fn trim(shard: &Shard, topic: &Rc<Topic>) {
 pub(crate) async fn enforce_quotas(shard: &Rc<Shard>) {
     each(shard, async |topic| {
         if let Err(error) = topic.enforce_quotas().await {
-            tracing::warn!(topic = %topic.name(), %error, "backlog not compared with its quota");
+            tracing::warn!(topic = %topic.name(), %error, "failed to enforce backlog quota");
         }
     })
     .await;
@@ -136,7 +136,7 @@ async fn expire(shard: &Shard, topic: &Rc<Topic>) {
     if let Some(ttl) = ttl(&topic.overrides(), &shard.settings())
         && let Err(error) = topic.expire(ttl).await
     {
-        tracing::warn!(topic = %topic.name(), %error, "old messages not expired");
+        tracing::warn!(topic = %topic.name(), %error, "failed to expire messages");
     }
 }
 
@@ -149,7 +149,7 @@ async fn end_unused_subscriptions(shard: &Shard, topic: &Topic) {
     if let Some(time) = subscription_expiration(&topic.overrides(), &shard.settings())
         && let Err(error) = topic.end_unused_subscriptions(time).await
     {
-        tracing::warn!(topic = %topic.name(), %error, "unused subscriptions not deleted");
+        tracing::warn!(topic = %topic.name(), %error, "failed to delete expired subscriptions");
     }
 }
 
@@ -212,7 +212,7 @@ async fn retire(shard: &Rc<Shard>, topic: &Rc<Topic>) {
         return;
     };
     if let Err(failure) = outcome {
-        tracing::debug!(topic = %topic.name(), %failure, "topic not retired");
+        tracing::debug!(topic = %topic.name(), %failure, "failed to unload or delete idle topic");
     }
 }
 

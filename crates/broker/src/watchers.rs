@@ -31,7 +31,7 @@ const RETRY: Duration = Duration::from_millis(200);
 
 /// A connection watches as many topic lists as it may.
 #[derive(Debug, thiserror::Error)]
-#[error("a connection watches {MOST_PER_CONNECTION} topic lists at most")]
+#[error("a connection may have at most {MOST_PER_CONNECTION} topic list watchers")]
 pub(crate) struct TooMany;
 
 /// A client that watches the topics of a namespace.
@@ -204,7 +204,7 @@ pub(crate) async fn follow(core: Arc<Core>) {
     let mut rows = loop {
         match core.metadata.watch(LOGS_ROOT).await {
             Ok(rows) => break rows,
-            Err(error) => tracing::warn!(%error, "clients are not told yet of topics that are made elsewhere"),
+            Err(error) => tracing::warn!(%error, "failed to watch topics created on other brokers; will retry"),
         }
         tokio::time::sleep(RETRY).await;
     };
@@ -234,7 +234,7 @@ async fn catch_up(core: &Core) {
         let topics = match listed {
             Ok(topics) => topics,
             Err(error) => {
-                tracing::warn!(%namespace, %error, "clients may not know all topics");
+                tracing::warn!(%namespace, %error, "failed to refresh topic list watchers");
                 continue;
             }
         };

@@ -100,7 +100,7 @@ impl Kind for MetadataUrl {
     }
 
     fn accepts(_: Option<&RangeInclusive<i64>>) -> String {
-        "`zk:HOST:PORT,HOST:PORT/ROOT`, `etcd:http://HOST:PORT`, `embedded:`, or nothing".into()
+        "`zk:HOST:PORT,HOST:PORT/ROOT`, `etcd:http://HOST:PORT`, `embedded:`, or empty".into()
     }
 }
 
@@ -115,7 +115,7 @@ impl Kind for Text {
     }
 
     fn accepts(_: Option<&RangeInclusive<i64>>) -> String {
-        "a text".into()
+        "a string".into()
     }
 }
 
@@ -132,7 +132,7 @@ impl<K: Kind> Kind for OrEmpty<K> {
     }
 
     fn accepts(within: Option<&RangeInclusive<i64>>) -> String {
-        format!("{}, or nothing", K::accepts(within))
+        format!("{}, or empty", K::accepts(within))
     }
 }
 
@@ -149,6 +149,6 @@ impl<K: Kind<Value: Ord>> Kind for SetOf<K> {
     }
 
     fn accepts(within: Option<&RangeInclusive<i64>>) -> String {
-        format!("a list, separated by commas, of {}", K::accepts(within))
+        format!("a comma-separated list (each item: {})", K::accepts(within))
     }
 }

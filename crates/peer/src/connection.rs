@@ -63,10 +63,10 @@ pub enum ConnectionError {
     #[error("the connection failed: {0}")]
     Io(#[from] io::Error),
     /// The other end closed it.
-    #[error("the other end closed the connection")]
+    #[error("the peer closed the connection")]
     Closed,
     /// Nothing came for too long.
-    #[error("the other end gives no sign of life")]
+    #[error("peer heartbeat timed out")]
     Silent,
     /// The other end is not who it should be.
     #[error(transparent)]

@@ -99,13 +99,13 @@ pub struct Frame {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// Longer than [`MAX_FRAME`].
-    #[error("a frame of {0} bytes; at most {MAX_FRAME} are allowed")]
+    #[error("frame of {0} bytes exceeds the limit of {MAX_FRAME}")]
     TooLong(usize),
     /// Fields that do not fill the frame.
-    #[error("a frame whose fields do not end where it does")]
+    #[error("field lengths do not match the frame length")]
     Malformed,
     /// A field is not there, or not of its size.
-    #[error("a {kind:?} frame without a good field {tag:?}")]
+    #[error("field {tag:?} of a {kind:?} frame is missing or invalid")]
     Field {
         /// The frame's kind.
         kind: Kind,

@@ -34,16 +34,16 @@ pub enum HandshakeError {
     #[error(transparent)]
     Frame(#[from] FrameError),
     /// Something else than was due.
-    #[error("a {0:?} frame instead of the handshake's")]
+    #[error("unexpected {0:?} frame during the handshake")]
     Unexpected(Kind),
     /// The other end begins at a version this one does not speak.
-    #[error("the other end speaks version {0}; up to {VERSION} is understood")]
+    #[error("unsupported peer protocol version {0}; the highest supported is {VERSION}")]
     Version(u8),
     /// The name is not the one dialled, or no text.
-    #[error("the other end says it is {0:?}, which is not who was expected")]
+    #[error("unexpected peer identity {0:?}")]
     Name(String),
     /// It does not know the secret.
-    #[error("{0} does not know the cluster's secret")]
+    #[error("failed to authenticate {0}: wrong cluster secret")]
     Proof(String),
 }
 

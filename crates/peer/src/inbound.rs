@@ -21,7 +21,7 @@ pub enum InboundError {
     #[error(transparent)]
     Frame(#[from] FrameError),
     /// A delta is missing, or belongs to another life of the writer.
-    #[error("delta {found:?} after {last:?}")]
+    #[error("out-of-order delta {found:?} after {last:?}")]
     Gap {
         /// What is there.
         last: Position,

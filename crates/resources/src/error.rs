@@ -29,7 +29,7 @@ pub enum Error {
         holds: &'static str,
     },
     /// Others kept changing it meanwhile: read it again and decide anew.
-    #[error("{what} was changed by others at the same time")]
+    #[error("{what} was modified concurrently")]
     Conflict {
         /// What was to be changed.
         what: String,
@@ -47,13 +47,13 @@ pub enum Error {
         why: String,
     },
     /// It is not known whether the change happened: read it back.
-    #[error("it is unknown whether {what} was changed")]
+    #[error("the outcome of updating {what} is unknown")]
     UnknownOutcome {
         /// What was to be changed.
         what: String,
     },
     /// What is stored cannot be understood.
-    #[error("the stored {what} cannot be read: {why}")]
+    #[error("the stored {what} is corrupt: {why}")]
     Corrupt {
         /// What was read.
         what: String,
@@ -83,7 +83,7 @@ impl Error {
         match error {
             Store::NotFound { .. } => Self::NotFound { what },
             Store::AlreadyExists { .. } => Self::AlreadyExists { what },
-            Store::NotEmpty { .. } => Self::NotEmpty { what, holds: "rows below it" },
+            Store::NotEmpty { .. } => Self::NotEmpty { what, holds: "child records" },
             Store::BadVersion { .. } => Self::Conflict { what },
             Store::InvalidPath { .. } | Store::ValueTooLarge { .. } => Self::Invalid { why: error.to_string() },
             Store::Unavailable { why } => Self::Unavailable { why },

@@ -158,7 +158,7 @@ impl Topics {
                 }
                 if partitioned.partitions < before {
                     return Err(Error::invalid(format!(
-                        "Number of partitions must not become smaller: {topic} has {before}"
+                        "Number of partitions must not decrease: {topic} has {before}"
                     )));
                 }
                 Ok(())

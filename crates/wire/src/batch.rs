@@ -15,7 +15,7 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
     /// The batch ends inside a message.
-    #[error("batch ends inside message {0}")]
+    #[error("batch is truncated in message {0}")]
     Truncated(usize),
     /// A message's metadata cannot be read.
     #[error("metadata of message {index}: {cause}")]

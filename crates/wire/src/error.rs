@@ -6,16 +6,16 @@
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// A field goes on after the end of its message.
-    #[error("message ends inside a field")]
+    #[error("message is truncated inside a field")]
     Truncated,
     /// A variable-length integer does not fit 64 bits.
     #[error("varint is longer than 64 bits")]
     VarintOverflow,
     /// A field's key is no key.
-    #[error("{0} is no field key, a field number is within 1..=536870911")]
+    #[error("invalid field key {0}: the field number must be in 1..=536870911")]
     InvalidKey(u64),
     /// A field has a wire type that Pulsar does not use (groups) or that does not exist.
-    #[error("field {number} has wire type {wire_type}, only 0, 1, 2 and 5 are understood")]
+    #[error("field {number} has unsupported wire type {wire_type}; expected 0, 1, 2 or 5")]
     UnsupportedWireType {
         /// The field's number.
         number: u32,
@@ -29,7 +29,7 @@ pub enum DecodeError {
     #[error("string field {0} is not valid UTF-8")]
     InvalidUtf8(u32),
     /// Messages are nested deeper than any sensible sender nests them.
-    #[error("messages are nested too deeply, at most {limit} levels are read")]
+    #[error("message nesting exceeds {limit} levels")]
     TooDeep {
         /// The deepest level that is read.
         limit: usize,
@@ -38,7 +38,7 @@ pub enum DecodeError {
     #[error("required field {0} is missing")]
     MissingField(&'static str),
     /// A command without the body its type stands for.
-    #[error("command of type {0} lacks its body")]
+    #[error("command of type {0} has no body")]
     MissingBody(i32),
     /// A command with its body more than once.
     #[error("command of type {0} has more than one body")]

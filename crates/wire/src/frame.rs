@@ -15,7 +15,7 @@ const SIZE_FIELD: usize = 4;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// The frame is larger than accepted.
-    #[error("frame of {size} bytes, at most {limit} are accepted")]
+    #[error("frame of {size} bytes exceeds the limit of {limit}")]
     TooLarge {
         /// Size of the whole frame.
         size: usize,
@@ -23,10 +23,10 @@ pub enum FrameError {
         limit: usize,
     },
     /// The frame has no room for a command.
-    #[error("frame announces {0} bytes, too few to hold a command")]
+    #[error("frame of {0} bytes is too short to hold a command")]
     TooSmall(usize),
     /// The command goes on after the end of its frame.
-    #[error("command of {command} bytes in a frame with room for {room}")]
+    #[error("command of {command} bytes exceeds the {room} bytes left in its frame")]
     CommandSize {
         /// Size the command claims.
         command: usize,

@@ -20,7 +20,7 @@ pub const CHECKSUM_PART: usize = 6;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadError {
     /// A part goes on after the end of the frame.
-    #[error("payload ends inside its {part}: {need} bytes needed, {left} left")]
+    #[error("payload is truncated in its {part}: {need} bytes needed, {left} left")]
     Truncated {
         /// The part.
         part: &'static str,
@@ -30,7 +30,7 @@ pub enum PayloadError {
         left: usize,
     },
     /// The payload is not what its sender computed the checksum of.
-    #[error("checksum is {computed:#010x}, the sender's is {stated:#010x}")]
+    #[error("checksum mismatch: computed {computed:#010x}, expected {stated:#010x}")]
     Checksum {
         /// In the payload.
         stated: u32,

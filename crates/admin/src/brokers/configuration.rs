@@ -24,7 +24,7 @@ type Changes = BTreeMap<String, String>;
 
 /// Why changed settings were not taken over.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the settings changed at run time cannot be read: {0}")]
+#[error("failed to read dynamic configuration: {0}")]
 pub struct RestoreError(Refusal);
 
 impl RestoreError {

@@ -19,7 +19,7 @@ pub(super) async fn check(State(app): State<Arc<App>>) -> Result<&'static str, R
         Ok(Err(failure)) => Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, failure.message)),
         Err(_) => Err(Refusal::new(
             StatusCode::SERVICE_UNAVAILABLE,
-            format!("The broker has not stored a message and read it back within {} s", PATIENCE.as_secs()),
+            format!("Health check timed out: failed to write and read a message within {} s", PATIENCE.as_secs()),
         )),
     }
 }

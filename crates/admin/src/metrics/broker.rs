@@ -14,30 +14,42 @@ pub(super) async fn write(broker: &Handle, to: &mut Exposition) -> Result<(), Re
         broker.counters().iter().map(|shard| of(shard).load(Ordering::Relaxed)).sum()
     };
     let open: usize = broker.counters().iter().map(|shard| shard.open_connections()).sum();
-    to.gauge("pulsar_active_connections", "Connections that are open.", open);
+    to.gauge("pulsar_active_connections", "Open connections.", open);
     to.counter("pulsar_connection_created_total_count", "Connections accepted.", sum(|it| &it.opened));
-    to.counter("pulsar_connection_closed_total_count", "Connections ended.", sum(|it| &it.closed));
-    to.counter("plerion_connections_refused_total", "Connections refused for being too many.", sum(|it| &it.refused));
-    to.counter("plerion_connections_silent_total", "Connections closed for staying silent.", sum(|it| &it.silent));
+    to.counter("pulsar_connection_closed_total_count", "Connections closed.", sum(|it| &it.closed));
+    to.counter(
+        "plerion_connections_refused_total",
+        "Connections rejected by the connection limit.",
+        sum(|it| &it.refused),
+    );
+    to.counter("plerion_connections_silent_total", "Connections closed by a keep-alive timeout.", sum(|it| &it.silent));
     to.counter("plerion_malformed_frames_total", "Connections closed for a malformed frame.", sum(|it| &it.malformed));
-    to.counter("plerion_lookups_total", "Lookups answered.", sum(|it| &it.lookups));
-    to.counter("plerion_request_errors_total", "Requests answered with an error.", sum(|it| &it.errors));
-    to.counter("plerion_topic_loads_total", "Topics opened.", sum(|it| &it.loads));
-    to.counter("plerion_topic_load_failures_total", "Topics that could not be opened.", sum(|it| &it.load_failures));
+    to.counter("plerion_lookups_total", "Lookup requests served.", sum(|it| &it.lookups));
+    to.counter("plerion_request_errors_total", "Failed requests.", sum(|it| &it.errors));
+    to.counter("plerion_topic_loads_total", "Topics loaded.", sum(|it| &it.loads));
+    to.counter("plerion_topic_load_failures_total", "Topics that failed to load.", sum(|it| &it.load_failures));
 
     let totals = broker.totals().await?;
-    to.gauge("pulsar_broker_topics_count", "Topics that are open.", totals.topics);
+    to.gauge("pulsar_broker_topics_count", "Topics currently loaded.", totals.topics);
     to.gauge("pulsar_broker_producers_count", "Producers attached.", totals.producers);
     to.gauge("pulsar_broker_consumers_count", "Consumers attached.", totals.consumers);
-    to.counter("plerion_messages_in_total", "Messages published, of topics no longer open too.", totals.messages_in);
-    to.counter("plerion_bytes_in_total", "Bytes published, of topics no longer open too.", totals.bytes_in);
-    to.counter("plerion_messages_out_total", "Messages delivered, of topics no longer open too.", totals.messages_out);
-    to.counter("plerion_bytes_out_total", "Bytes delivered, of topics no longer open too.", totals.bytes_out);
-    to.counter("plerion_duplicates_total", "Messages dropped for having been published before.", totals.duplicates);
-    to.counter("plerion_checksum_errors_total", "Messages refused for their checksum.", totals.checksum_errors);
+    to.counter(
+        "plerion_messages_in_total",
+        "Messages published, including to topics since unloaded.",
+        totals.messages_in,
+    );
+    to.counter("plerion_bytes_in_total", "Bytes published, including to topics since unloaded.", totals.bytes_in);
+    to.counter(
+        "plerion_messages_out_total",
+        "Messages delivered, including from topics since unloaded.",
+        totals.messages_out,
+    );
+    to.counter("plerion_bytes_out_total", "Bytes delivered, including from topics since unloaded.", totals.bytes_out);
+    to.counter("plerion_duplicates_total", "Messages dropped as duplicates.", totals.duplicates);
+    to.counter("plerion_checksum_errors_total", "Messages rejected for a checksum mismatch.", totals.checksum_errors);
     to.counter("plerion_unreadable_entries_total", "Entries that could not be read.", totals.unreadable);
-    to.counter("plerion_dropped_messages_total", "Messages dropped that are not kept.", totals.dropped);
-    to.gauge("plerion_publishing_bytes", "Bytes of messages that are being stored.", totals.publishing_bytes);
+    to.counter("plerion_dropped_messages_total", "Non-persistent messages dropped.", totals.dropped);
+    to.gauge("plerion_publishing_bytes", "Bytes of in-flight publishes.", totals.publishing_bytes);
 
     ownership(broker, to);
     let saves = broker.ack_saves().await?;
@@ -47,7 +59,7 @@ pub(super) async fn write(broker: &Handle, to: &mut Exposition) -> Result<(), Re
     }
     to.histogram(
         "plerion_ack_durable_seconds",
-        "From taking an acknowledgement that wants no answer to its being durable.",
+        "Time until an acknowledgement without a receipt is durable.",
         &Times::bounds(),
         &counts,
         saves.iter().map(|one| one.times().sum().as_secs_f64()).sum(),
@@ -58,25 +70,25 @@ pub(super) async fn write(broker: &Handle, to: &mut Exposition) -> Result<(), Re
 /// Who serves what, and how that changed.
 fn ownership(broker: &Handle, to: &mut Exposition) {
     let (Some(figures), Some(owned)) = (broker.ownership(), broker.owned_bundles()) else { return };
-    to.gauge("pulsar_sunit_state_chn_owned_su_total", "Bundles served here.", owned.len());
+    to.gauge("pulsar_sunit_state_chn_owned_su_total", "Bundles owned by this broker.", owned.len());
     let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     for (name, help, counter) in [
-        ("plerion_bundles_served_total", "Times that a bundle was begun to be served here.", &figures.served),
+        ("plerion_bundles_served_total", "Bundles acquired by this broker.", &figures.served),
         ("plerion_bundle_recoveries_total", "Bundles fenced and replayed from storage.", &figures.recoveries),
-        ("plerion_bundle_moves_failed_total", "Moves that left the bundle here.", &figures.moves_failed),
+        ("plerion_bundle_moves_failed_total", "Moves aborted on this broker.", &figures.moves_failed),
         (
             "plerion_bundle_reclaims_total",
-            "Moves that were undone after their records were written.",
+            "Moves rolled back after their ownership records were written.",
             &figures.reclaims,
         ),
         ("plerion_bundles_fenced_total", "Bundles lost to a later owner.", &figures.fenced),
-        ("pulsar_lb_bundles_split_total", "Bundles cut in two here.", &figures.splits),
-        ("plerion_bundle_splits_failed_total", "Splits that failed for good.", &figures.splits_failed),
+        ("pulsar_lb_bundles_split_total", "Bundles split by this broker.", &figures.splits),
+        ("plerion_bundle_splits_failed_total", "Splits that failed permanently.", &figures.splits_failed),
     ] {
         to.counter(name, help, load(counter));
     }
     let name = "plerion_bundle_move_step_seconds";
-    to.family(name, "histogram", "From a step of a move to the next one at this broker.");
+    to.family(name, "histogram", "Duration of each step of a bundle move on this broker.");
     for (step, times) in Step::ALL.iter().zip(&figures.steps) {
         let step = labels(&[("step", &format!("{step:?}").to_lowercase())]);
         to.distribution(name, &step, &Times::bounds(), &times.counts(), times.sum().as_secs_f64());

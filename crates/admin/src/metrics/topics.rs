@@ -24,40 +24,43 @@ const OF_TOPIC: [Family<TopicStats>; 14] = [
     ("pulsar_consumers_count", false, "Consumers attached.", |it| {
         it.subscriptions.values().map(|one| one.consumers.len()).sum::<usize>() as f64
     }),
-    ("pulsar_rate_in", false, "Messages published, a second.", |it| it.msg_rate_in),
-    ("pulsar_rate_out", false, "Messages delivered, a second.", |it| it.msg_rate_out),
-    ("pulsar_throughput_in", false, "Bytes published, a second.", |it| it.msg_throughput_in),
-    ("pulsar_throughput_out", false, "Bytes delivered, a second.", |it| it.msg_throughput_out),
+    ("pulsar_rate_in", false, "Messages published per second.", |it| it.msg_rate_in),
+    ("pulsar_rate_out", false, "Messages delivered per second.", |it| it.msg_rate_out),
+    ("pulsar_throughput_in", false, "Bytes published per second.", |it| it.msg_throughput_in),
+    ("pulsar_throughput_out", false, "Bytes delivered per second.", |it| it.msg_throughput_out),
     ("pulsar_in_messages_total", true, "Messages published.", |it| it.msg_in_counter as f64),
     ("pulsar_in_bytes_total", true, "Bytes published.", |it| it.bytes_in_counter as f64),
     ("pulsar_out_messages_total", true, "Messages delivered.", |it| it.msg_out_counter as f64),
     ("pulsar_out_bytes_total", true, "Bytes delivered.", |it| it.bytes_out_counter as f64),
-    ("pulsar_storage_logical_size", false, "Bytes stored, each counted once.", |it| it.storage_size as f64),
+    ("pulsar_storage_logical_size", false, "Bytes stored, excluding replicas.", |it| it.storage_size as f64),
     ("pulsar_storage_backlog_size", false, "Bytes of the largest backlog.", |it| it.backlog_size as f64),
-    ("pulsar_average_msg_size", false, "Bytes of a message.", |it| it.average_msg_size),
+    ("pulsar_average_msg_size", false, "Average message size in bytes.", |it| it.average_msg_size),
 ];
 
 /// What is multiplied by the number of copies.
 #[expect(clippy::cast_precision_loss, reason = "Prometheus has no other numbers")]
 const OF_COPIES: [Family<TopicStats>; 1] =
-    [("pulsar_storage_size", false, "Bytes stored, in all copies.", |it| it.storage_size as f64)];
+    [("pulsar_storage_size", false, "Bytes stored, including replicas.", |it| it.storage_size as f64)];
 
 #[expect(clippy::cast_precision_loss, reason = "Prometheus has no other numbers")]
 const OF_SUBSCRIPTION: [Family<SubscriptionStats>; 9] = [
-    ("pulsar_subscription_back_log", false, "Entries not acknowledged.", |it| it.msg_backlog as f64),
-    ("pulsar_subscription_back_log_no_delayed", false, "Entries not acknowledged and due.", |it| {
+    ("pulsar_subscription_back_log", false, "Entries in the backlog.", |it| it.msg_backlog as f64),
+    ("pulsar_subscription_back_log_no_delayed", false, "Entries in the backlog, excluding delayed ones.", |it| {
         it.msg_backlog_no_delayed as f64
     }),
-    ("pulsar_subscription_delayed", false, "Entries that are not due.", |it| it.msg_delayed as f64),
+    ("pulsar_subscription_delayed", false, "Delayed entries.", |it| it.msg_delayed as f64),
     ("pulsar_subscription_unacked_messages", false, "Messages delivered and not acknowledged.", |it| {
         it.unacked_messages as f64
     }),
-    ("pulsar_subscription_blocked_on_unacked_messages", false, "1 while too many are not acknowledged.", |it| {
-        f64::from(u8::from(it.blocked_subscription_on_unacked_msgs))
-    }),
+    (
+        "pulsar_subscription_blocked_on_unacked_messages",
+        false,
+        "1 while dispatch is blocked by unacknowledged messages.",
+        |it| f64::from(u8::from(it.blocked_subscription_on_unacked_msgs)),
+    ),
     ("pulsar_subscription_consumers_count", false, "Consumers attached.", |it| it.consumers.len() as f64),
-    ("pulsar_subscription_msg_rate_out", false, "Messages delivered, a second.", |it| it.msg_rate_out),
-    ("pulsar_subscription_msg_throughput_out", false, "Bytes delivered, a second.", |it| it.msg_throughput_out),
+    ("pulsar_subscription_msg_rate_out", false, "Messages delivered per second.", |it| it.msg_rate_out),
+    ("pulsar_subscription_msg_throughput_out", false, "Bytes delivered per second.", |it| it.msg_throughput_out),
     ("pulsar_subscription_total_msg_expired", true, "Entries expired.", |it| it.total_msg_expired as f64),
 ];
 
@@ -85,15 +88,17 @@ impl Namespace {
 
 #[expect(clippy::cast_precision_loss, reason = "Prometheus has no other numbers")]
 const OF_LOGS: [Family<Namespace>; 2] = [
-    ("pulsar_ml_AddEntryBytesRate", false, "Bytes added, a second.", |it| it.throughput),
-    ("pulsar_ml_NumberOfMessagesInBacklog", false, "Entries not acknowledged.", |it| it.backlog as f64),
+    ("pulsar_ml_AddEntryBytesRate", false, "Bytes added per second.", |it| it.throughput),
+    ("pulsar_ml_NumberOfMessagesInBacklog", false, "Entries in the backlog.", |it| it.backlog as f64),
 ];
 
 /// What is multiplied by the number of copies.
 #[expect(clippy::cast_precision_loss, reason = "Prometheus has no other numbers")]
 const OF_LOG_COPIES: [Family<Namespace>; 2] = [
-    ("pulsar_ml_AddEntryWithReplicasBytesRate", false, "Bytes added, a second, in all copies.", |it| it.throughput),
-    ("pulsar_ml_StoredMessagesSize", false, "Bytes stored, in all copies.", |it| it.stored as f64),
+    ("pulsar_ml_AddEntryWithReplicasBytesRate", false, "Bytes added per second, including replicas.", |it| {
+        it.throughput
+    }),
+    ("pulsar_ml_StoredMessagesSize", false, "Bytes stored, including replicas.", |it| it.stored as f64),
 ];
 
 /// The text of all series, piece by piece, each made when it is asked for. Every entry is stored in so many `copies`.
@@ -125,11 +130,11 @@ pub(super) fn series(
 
 fn of_namespaces(cluster: &str, copies: u32, namespaces: &BTreeMap<String, Namespace>) -> String {
     let mut text = Exposition::default();
-    text.family("pulsar_topics_count", "gauge", "Topics that are open.");
+    text.family("pulsar_topics_count", "gauge", "Topics currently loaded.");
     for (name, it) in namespaces {
         text.sample("pulsar_topics_count", &labels(&[("cluster", cluster), ("namespace", name)]), it.topics);
     }
-    text.family("pulsar_ml_count", "gauge", "Managed ledgers that are open.");
+    text.family("pulsar_ml_count", "gauge", "Open managed ledgers.");
     let logs: usize = namespaces.values().map(|it| it.logs).sum();
     text.sample("pulsar_ml_count", &labels(&[("cluster", cluster)]), logs);
     for (families, times) in [(&OF_LOGS, 1), (&OF_LOG_COPIES, copies)] {

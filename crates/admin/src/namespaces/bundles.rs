@@ -30,7 +30,7 @@ pub(super) async fn named(at: &Permitted<Namespace>) -> Result<BundleName, Refus
         text.parse().map_err(|error| Refusal::invalid(format!("Invalid bundle range: {error}")))?;
     let bundles = at.broker.bundles(namespace).await.map_err(|failure| Refusal::from(failure).or_not_found(ABSENT))?;
     bundles.into_iter().find(|bundle| bundle.range == range).ok_or_else(|| {
-        Refusal::invalid(format!("{text} is no bundle of {namespace}: GET /admin/v2/namespaces/{namespace}/bundles"))
+        Refusal::invalid(format!("{text} is not a bundle of {namespace}; see /admin/v2/namespaces/{namespace}/bundles"))
     })
 }
 

@@ -18,7 +18,7 @@ pub(crate) fn checked(actions: Option<Vec<String>>) -> Result<Vec<String>, Refus
     let actions = actions.ok_or_else(|| Refusal::malformed("The actions to grant are missing"))?;
     match actions.iter().find(|action| !ACTIONS.contains(&action.as_str())) {
         Some(unknown) => {
-            Err(Refusal::malformed(format!("There is no action {unknown}: actions are {}", ACTIONS.join(", "))))
+            Err(Refusal::malformed(format!("Unknown action {unknown}; expected one of {}", ACTIONS.join(", "))))
         }
         None => Ok(actions),
     }

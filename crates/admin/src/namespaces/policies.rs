@@ -63,7 +63,7 @@ impl Policy {
 
     fn find(name: &str) -> Result<&'static Self, Refusal> {
         let found = POLICIES.iter().find(|policy| policy.name == name);
-        found.ok_or_else(|| Refusal::not_found(format!("There is no namespace policy called {name}")))
+        found.ok_or_else(|| Refusal::not_found(format!("Unknown namespace policy {name}")))
     }
 }
 
@@ -234,7 +234,7 @@ fn put(map: &mut Map<String, Value>, key: &str, value: Value) {
 fn as_json(policies: &Policies) -> Result<Map<String, Value>, Refusal> {
     match serde_json::to_value(policies) {
         Ok(Value::Object(map)) => Ok(map),
-        _ => Err(Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, "The stored policies cannot be shown")),
+        _ => Err(Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, "Failed to serialize the stored policies")),
     }
 }
 

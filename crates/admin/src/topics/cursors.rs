@@ -39,7 +39,7 @@ pub(super) async fn reset_to_time(at: Permitted<Topic>) -> Done {
 pub(super) async fn reset(at: Permitted<Topic>, Body(body): Body<Value>) -> Done {
     let excluded = body.get("isExcluded").and_then(Value::as_bool).unwrap_or(false);
     let Some((position, batch)) = position::read(body.clone())? else {
-        return Err(Refusal::malformed("The message id to go on at is missing"));
+        return Err(Refusal::malformed("The message ID to reset the cursor to is missing"));
     };
     let is_whole = partition_count(&at.broker, &at.target.0).await?.is_none();
     let is_end = [Position::EARLIEST, Position::LATEST].contains(&position);
@@ -66,7 +66,7 @@ pub(super) async fn reset(at: Permitted<Topic>, Body(body): Body<Value>) -> Done
 /// How many messages an entry holds.
 async fn batch_size(at: &Permitted<Topic>, position: Position) -> Result<usize, Refusal> {
     let found = at.broker.entry(&at.target.0, position).await?;
-    let unreadable = || Refusal::invalid(format!("The entry at {position} cannot be read"));
+    let unreadable = || Refusal::invalid(format!("Failed to parse the entry at {position}"));
     let payload = Payload::parse(&found.entry).map_err(|_| unreadable())?;
     let metadata = MessageMetadata::peek(payload.metadata).map_err(|_| unreadable())?;
     usize::try_from(metadata.num_messages()).map_err(|_| unreadable())

@@ -49,7 +49,7 @@ pub(super) async fn entry(at: Permitted<Topic>) -> Result<Response, Refusal> {
 pub(super) async fn peek(at: Permitted<Topic>) -> Result<Response, Refusal> {
     let nth: u64 = at.params.number("nth")?;
     if nth == 0 {
-        return Err(Refusal::invalid("Messages are counted from 1"));
+        return Err(Refusal::invalid("The message position must be at least 1"));
     }
     require_single(&at.broker, &at.target.0).await?;
     let (name, subscription) = (&at.target.0, at.params.get("subscription"));
@@ -59,7 +59,7 @@ pub(super) async fn peek(at: Permitted<Topic>) -> Result<Response, Refusal> {
 /// An entry: its payload as its producer had it before it compressed it, and its metadata as headers. What is encrypted stays
 /// as it is.
 fn shown(topic: &TopicName, found: &Peeked) -> Result<Response, Refusal> {
-    let unreadable = || Refusal::invalid(format!("The entry at {} cannot be read", found.position));
+    let unreadable = || Refusal::invalid(format!("Failed to parse the entry at {}", found.position));
     let payload = Payload::parse(&found.entry).map_err(|_| unreadable())?;
     let metadata = metadata::decode(payload.metadata).map_err(|_| unreadable())?;
     let mut headers = HeaderMap::new();

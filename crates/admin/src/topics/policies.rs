@@ -106,7 +106,7 @@ fn not_set(name: &str) -> Response {
 
 fn find(name: &str) -> Result<&'static Policy, Refusal> {
     let found = POLICIES.iter().find(|policy| policy.name == name);
-    found.ok_or_else(|| Refusal::not_found(format!("There is no topic policy called {name}")))
+    found.ok_or_else(|| Refusal::not_found(format!("Unknown topic policy {name}")))
 }
 
 /// Makes sure that the topic is there and that topics have policies.
@@ -120,7 +120,7 @@ async fn check(broker: &Handle, topic: &TopicName) -> Result<(), Refusal> {
 }
 
 pub(super) async fn absent(at: Permitted<Topic>) -> Done {
-    Err(Refusal::not_found(format!("There is no such resource of topic {}", at.target.0)))
+    Err(Refusal::not_found(format!("Unknown resource of topic {}", at.target.0)))
 }
 
 pub(super) async fn read(at: Permitted<Topic>, query: Parameters) -> Result<Response, Refusal> {

@@ -44,7 +44,7 @@ pub(super) async fn create(at: Permitted<Topic>, Body(body): Body<Value>) -> Don
     let wanted = at.params.get("subscription");
     subscription::check(wanted)?;
     if !name.is_persistent() {
-        return Err(Refusal::not_allowed("Subscriptions of a non-persistent topic are made by its consumers"));
+        return Err(Refusal::not_allowed("Subscriptions on a non-persistent topic can only be created by consumers"));
     }
     let properties = body.get("properties").cloned().unwrap_or(Value::Null);
     let properties: Option<BTreeMap<String, String>> = serde_json::from_value(properties)

@@ -66,7 +66,7 @@ impl ServerTls {
             current.1 = now;
             match configure(&self.files, &self.policy, &self.protocols) {
                 Ok(config) => current.0 = config,
-                Err(error) => tracing::error!(%error, "the certificate that was there before is used on"),
+                Err(error) => tracing::error!(%error, "failed to reload TLS certificate; keeping the previous one"),
             }
         }
         current.0.clone()

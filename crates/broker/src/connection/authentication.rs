@@ -84,7 +84,7 @@ pub(super) async fn watch(shard: Rc<Shard>, connection: Rc<Connection>) {
             continue;
         }
         if !may_renew {
-            tracing::info!(client = %connection.address, "the client's authentication has expired");
+            tracing::info!(client = %connection.address, "client credentials expired; closing the connection");
             return connection.close_after_writing();
         }
         connection.session.borrow_mut().speaker.is_challenged = true;
@@ -119,7 +119,11 @@ pub(super) fn renew(
     let before = speaker.proxy.as_ref().unwrap_or(&speaker.role);
     if before.0.as_deref() != Some(&*identity.role) {
         drop(session);
-        return Err(refuse(connection, ServerError::AuthenticationError, "another role than before"));
+        return Err(refuse(
+            connection,
+            ServerError::AuthenticationError,
+            "the refreshed credentials have a different role",
+        ));
     }
     (speaker.expires, speaker.is_challenged) = (identity.expires, false);
     Ok(())

@@ -32,7 +32,7 @@ pub(super) fn send(
         return if connection.attachments.borrow().was_closed(send.producer_id, now, within) {
             Ok(None)
         } else {
-            Err(Ended::Protocol(format!("SEND of producer {}, which is not open", send.producer_id)))
+            Err(Ended::Protocol(format!("SEND for unknown producer {}", send.producer_id)))
         };
     };
     connection.reserve(Released { publishes: 1, bytes: payload.len() });

@@ -113,7 +113,7 @@ impl Connection {
         let _ = stream.set_nodelay(true);
         let socket = match Socket::new(stream, tls) {
             Ok(socket) => socket,
-            Err(error) => return tracing::error!(%error, "TLS cannot begin"),
+            Err(error) => return tracing::error!(%error, "failed to start TLS session"),
         };
         let clock = shard.clock().clone();
         let connection = shard.switchboard.insert(|id| Self::new(id, socket, address, clock));

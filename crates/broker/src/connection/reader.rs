@@ -37,7 +37,7 @@ impl fmt::Display for Ended {
         match self {
             Self::ByClient => f.write_str("closed by the client"),
             Self::ByBroker => f.write_str("closed by the broker"),
-            Self::Silent => f.write_str("the client is silent"),
+            Self::Silent => f.write_str("keep-alive timed out"),
             Self::Protocol(why) => write!(f, "protocol violation: {why}"),
             Self::Socket(error) => write!(f, "socket error: {error}"),
         }

@@ -94,7 +94,7 @@ impl Connection {
     /// Closes the connection if the client leaves too much of what it is told unasked.
     pub(crate) fn close_if_behind(&self) {
         if self.outbox.borrow().encoded() > UNASKED {
-            tracing::debug!(client = %self.address, "closed: the client does not take what it wants to be told");
+            tracing::debug!(client = %self.address, "client is not reading its notifications; closing the connection");
             self.close();
         }
     }

@@ -56,7 +56,7 @@ pub(super) enum Answer {
 /// Why there is no connection any more.
 #[derive(Debug, thiserror::Error)]
 enum Error {
-    #[error("the broker is not known")]
+    #[error("unknown broker")]
     Unknown,
     #[error(transparent)]
     Dial(#[from] DialError),
@@ -64,11 +64,11 @@ enum Error {
     Login(#[from] SetupError),
     #[error(transparent)]
     Stream(#[from] io::Error),
-    #[error("it is closed")]
+    #[error("the connection is closed")]
     Closed,
-    #[error("it says what cannot be understood: {0}")]
+    #[error("malformed response: {0}")]
     Frame(#[from] FrameError),
-    #[error("it says what cannot be understood: {0}")]
+    #[error("malformed response: {0}")]
     Command(#[from] DecodeError),
 }
 
@@ -80,7 +80,7 @@ impl Upstream {
         let weak = Rc::downgrade(&upstream);
         spawn_local(async move {
             let ended = run(&core, &to, &weak, written).await;
-            tracing::debug!(%to, why = ended.err().map(tracing::field::display), "no relay any more");
+            tracing::debug!(%to, why = ended.err().map(tracing::field::display), "publish relay ended");
             if let Some(upstream) = weak.upgrade() {
                 // Their ends notice.
                 upstream.producers.take();

@@ -17,7 +17,7 @@ impl Kind for Port {
     }
 
     fn accepts(_: Option<&RangeInclusive<i64>>) -> String {
-        "a port from 1 to 65535, 0 for any free one, or nothing for none".into()
+        "a port from 1 to 65535, 0 for any free port, or empty to disable".into()
     }
 }
 
@@ -145,8 +145,8 @@ impl Kind for Endpoints {
     }
 
     fn accepts(_: Option<&RangeInclusive<i64>>) -> String {
-        "a list, separated by commas, of LISTENER:SCHEME://HOST:PORT with the schemes pulsar, pulsar+ssl, http, https, \
-         each listener naming a scheme once, or nothing"
+        "a comma-separated list of LISTENER:SCHEME://HOST:PORT with at most one address per listener and scheme \
+         (pulsar, pulsar+ssl, http, https), or empty"
             .into()
     }
 }

@@ -180,7 +180,7 @@ impl Kind for Factor {
     }
 
     fn accepts(_: Option<&RangeInclusive<i64>>) -> String {
-        "a number that is not negative, with or without a fraction".into()
+        "a non-negative decimal number".into()
     }
 }
 
@@ -213,6 +213,6 @@ impl Kind for Gigabytes {
     }
 
     fn accepts(_: Option<&RangeInclusive<i64>>) -> String {
-        format!("a number of GiB, with or without a fraction, up to {}; 0 or a negative number means none", u32::MAX)
+        format!("a decimal number of GiB up to {}; 0 or a negative number means none", u32::MAX)
     }
 }

@@ -10,18 +10,18 @@ declare! {
     /// Recognising messages that a producer sends again.
     pub struct Deduplication, "Deduplication";
 
-    /// Whether a message that was stored already is recognised, where namespace and topic do not say.
+    /// Whether message deduplication is enabled, unless a namespace or topic policy overrides it.
     "brokerDeduplicationEnabled" => enabled: bool as Switch = "false";
 
-    /// Producers that are remembered for a topic; the one that published longest ago is forgotten.
+    /// Maximum number of producers tracked per topic; the least recently active is evicted.
     "brokerDeduplicationMaxNumberOfProducers" => max_producers: u32 as Count[1..=10_000_000] = "10000";
 
-    /// Entries after which what is remembered is recorded.
+    /// Number of entries between deduplication snapshots.
     "brokerDeduplicationEntriesInterval" => snapshot_entries: u32 as Count[1..=10_000_000] = "1000";
 
-    /// How often what is remembered is recorded when fewer entries come. None: it is not recorded by time.
+    /// Interval between time-based deduplication snapshots.
     "brokerDeduplicationSnapshotIntervalSeconds" => snapshot_interval: Option<Duration> as OrNone<Seconds> = "120";
 
-    /// How long a producer that has gone is remembered.
+    /// Time after which the deduplication state of a disconnected producer is discarded.
     "brokerDeduplicationProducerInactivityTimeoutMinutes" => forget_after: Duration as Minutes[1..=525_600] = "360";
 }

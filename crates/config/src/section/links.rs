@@ -7,32 +7,32 @@ use crate::section::Security;
 
 declare! {
     /// How brokers of a cluster reach each other, and what they say of themselves.
-    pub struct Links, "Links between brokers";
+    pub struct Links, "Connections between brokers";
 
-    /// Whether brokers reach each other with TLS, at brokerServicePortTls. It needs brokerClientTrustCertsFilePath or
-    /// tlsTrustCertsFilePath.
+    /// Whether brokers connect to each other with TLS, on brokerServicePortTls. Requires brokerClientTrustCertsFilePath
+    /// or tlsTrustCertsFilePath.
     "brokerClientTlsEnabled" => tls: bool as Switch = "false", dynamic;
 
-    /// Certificates of those who vouch for the other brokers, as PEM. When empty: tlsTrustCertsFilePath.
+    /// PEM file with the CA certificates that verify other brokers. Empty means tlsTrustCertsFilePath.
     "brokerClientTrustCertsFilePath" => trust: Option<String> as OrEmpty<Text> = "";
 
-    /// Whether a broker's certificate has to name the host it is reached at. Without that too, nobody gets between two brokers who
-    /// does not know the secret that they keep in the metadata store.
+    /// Whether another broker's certificate must match its host name. Brokers also authenticate each other with the
+    /// cluster secret in the metadata store.
     "tlsHostnameVerificationEnabled" => verifies_names: bool as Switch = "false";
 
-    /// The certificate that is shown to brokers which ask for one, as PEM.
+    /// PEM file with the client certificate presented to other brokers.
     "brokerClientCertificateFilePath" => certificate: Option<String> as OrEmpty<Text> = "";
 
-    /// Its private key, as PEM.
+    /// PEM file with the private key of brokerClientCertificateFilePath.
     "brokerClientKeyFilePath" => key: Option<String> as OrEmpty<Text> = "";
 
-    /// How a broker says to others who it is, by Pulsar's class. With authenticationEnabled it is asked for the same: its role needs
-    /// to be one of superUserRoles. Without it, brokers know each other by the secret alone.
+    /// Plugin for authenticating to other brokers. With authenticationEnabled, they must then authenticate too, with a
+    /// role in superUserRoles. Without a plugin, brokers rely on the cluster secret alone.
     "brokerClientAuthenticationPlugin" => authentication: ClientAuthentication as ClientAuthentication
         = "org.apache.pulsar.client.impl.auth.AuthenticationDisabled", dynamic;
 
-    /// With what: `token:…` or `file:///…` for a token, `{"userId":"…","password":"…"}`, or `tlsCertFile:…,tlsKeyFile:…`. Files are
-    /// read anew for each connection.
+    /// Credentials for brokerClientAuthenticationPlugin: `token:…`, `file:///…`, `{"userId":"…","password":"…"}` or
+    /// `tlsCertFile:…,tlsKeyFile:…`. Files are reread for each connection.
     "brokerClientAuthenticationParameters" => parameters: Option<String> as OrEmpty<Text> = "", dynamic;
 }
 
@@ -40,13 +40,11 @@ impl Links {
     /// What contradicts what.
     pub(crate) fn conflicts(&self, security: &Security, conflicts: &mut Vec<String>) {
         if self.tls && self.trust.is_none() && security.trust.is_none() {
-            conflicts.push(
-                "brokerClientTlsEnabled: no broker is trusted without brokerClientTrustCertsFilePath or tlsTrustCertsFilePath"
-                    .into(),
-            );
+            conflicts
+                .push("brokerClientTlsEnabled requires brokerClientTrustCertsFilePath or tlsTrustCertsFilePath".into());
         }
         if self.certificate.is_some() != self.key.is_some() {
-            conflicts.push("brokerClientCertificateFilePath and brokerClientKeyFilePath need each other".into());
+            conflicts.push("brokerClientCertificateFilePath and brokerClientKeyFilePath must be set together".into());
         }
         let is_told = match self.authentication {
             ClientAuthentication::Disabled => true,
@@ -54,7 +52,7 @@ impl Links {
             ClientAuthentication::Token | ClientAuthentication::Basic => self.parameters.is_some(),
         };
         if !is_told {
-            conflicts.push("brokerClientAuthenticationPlugin: it needs brokerClientAuthenticationParameters".into());
+            conflicts.push("brokerClientAuthenticationPlugin requires brokerClientAuthenticationParameters".into());
         }
     }
 }

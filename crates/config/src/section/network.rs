@@ -15,64 +15,62 @@ declare! {
     /// Port of the binary protocol.
     "brokerServicePort" => broker_port: Option<u16> as Port = "6650";
 
-    /// Port of the admin REST interface and of `/metrics`.
+    /// Port of the admin API and `/metrics`.
     "webServicePort" => web_port: Option<u16> as Port = "8080";
 
-    /// Port of the binary protocol over TLS; none if empty. It needs tlsCertificateFilePath.
+    /// Port of the binary protocol over TLS. Requires tlsCertificateFilePath.
     "brokerServicePortTls" => broker_port_tls: Option<u16> as Port = "";
 
-    /// Port of the admin REST interface over TLS; none if empty. It needs tlsCertificateFilePath.
+    /// Port of the admin API over TLS. Requires tlsCertificateFilePath.
     "webServicePortTls" => web_port_tls: Option<u16> as Port = "";
 
-    /// Address that both ports are opened on. An address other than loopback also needs listenOffLoopback.
+    /// Address that the ports listen on. A non-loopback address requires authenticationEnabled or listenOffLoopback.
     "bindAddress" => bind_address: String as Host = "127.0.0.1";
 
-    /// More sockets to open, each for a listener named in advertisedListeners.
+    /// Additional addresses to listen on, each for a listener in advertisedListeners.
     "bindAddresses" => bind_addresses: Vec<Endpoint> as Endpoints = "";
 
-    /// Permits addresses that other machines can reach without authenticationEnabled: whoever reaches the ports can read, write
-    /// and delete everything then.
+    /// Whether non-loopback addresses are allowed without authentication. Anyone who can reach the ports can then read,
+    /// write and delete all data.
     "listenOffLoopback" => listen_off_loopback: bool as Switch = "false";
 
-    /// Host name or address that clients are told to connect to. When empty: bindAddress, or localhost where that
-    /// stands for every address of the machine.
+    /// Host name or address advertised to clients. Empty means bindAddress, or localhost if that is a wildcard.
     "advertisedAddress" => advertised_address: Option<String> as OrEmpty<Host> = "";
 
-    /// Addresses that clients are told to connect to, by the name of the listener they ask for.
+    /// Addresses advertised to clients, by the listener name they request.
     "advertisedListeners" => advertised_listeners: Vec<Endpoint> as Endpoints = "";
 
-    /// The listener of advertisedListeners whose addresses are given to those who ask for none. When empty: the first.
+    /// Listener advertised to clients that request none. Empty means the first of advertisedListeners.
     "internalListenerName" => internal_listener: Option<String> as OrEmpty<Name> = "";
 
-    /// Shard threads, each of which serves its share of the connections and bundles. None: one for every two processors.
+    /// Number of shard threads, which serve connections and bundles. None means one per two CPUs.
     "numIOThreads" => shards: Option<u32> as OrNone<Count>[1..=1024] = "";
 
-    /// Largest message, with its metadata, that is taken. A frame may be 10 KiB longer; `nettyMaxFrameSizeBytes` of bookies has to
-    /// allow as much.
+    /// Maximum size of a message, including its metadata. A frame may be 10 KiB larger, which `nettyMaxFrameSizeBytes`
+    /// on bookies must allow.
     "maxMessageSize" => max_message_size: u64 as Bytes[1024..=536_870_912] = "5242880";
 
-    /// How long a connection may stay silent before it is pinged; after as long again without an answer it is closed.
+    /// Idle time before a connection is pinged. It is closed if no response arrives within the same time.
     "keepAliveIntervalSeconds" => keep_alive_interval: Duration as Seconds[1..=86_400] = "30";
 
-    /// How long the holder of an exclusive place is given to answer a ping when another client asks for the place.
-    /// None: it is not asked.
+    /// Timeout for pinging an exclusive producer or consumer when another client asks to replace it. None disables the
+    /// check.
     "connectionLivenessCheckTimeoutMillis" => liveness_check_timeout: Option<Duration> as OrNone<Millis>[1..=600_000]
         = "5000";
 
-    /// Messages of one connection that are being stored before no more is read from it.
+    /// Maximum in-flight publishes per connection, at which the broker pauses reading from it.
     "maxPendingPublishRequestsPerConnection" => max_pending_publishes: u32 as Count[1..=1_000_000] = "1000";
 
-    /// Memory for messages that are being stored, over all connections. When it is used up no more is read from the
-    /// connections that publish. None: no bound.
+    /// Memory limit for all in-flight publishes, at which the broker pauses reading from connections with producers.
     "maxMessagePublishBufferSizeInMB" => publish_buffer: Option<u64> as OrNone<Megabytes> = "256";
 
-    /// How many lookups and requests for partition metadata are served at once; more are refused as too many.
+    /// Maximum concurrent lookup and partition metadata requests; further requests are rejected.
     "maxConcurrentLookupRequest" => max_lookups: u32 as Count[1..=10_000_000] = "50000";
 
-    /// How many connections are served at once; more are closed.
+    /// Maximum number of binary protocol connections; further connections are closed.
     "brokerMaxConnections" => max_connections: Option<u32> as OrNone<Count> = "0";
 
-    /// How long an orderly shutdown may take; then the process ends. Nothing acknowledged is lost either way.
+    /// Timeout for graceful shutdown, after which the process exits. No acknowledged data is lost either way.
     "brokerShutdownTimeoutMs" => shutdown_timeout: Duration as Millis[0..=3_600_000] = "60000", dynamic;
 }
 
@@ -133,7 +131,7 @@ impl Network {
         for bind in self.binds() {
             if bind.scheme.is_tls() && security.certificate.is_none() {
                 let (scheme, port) = (bind.scheme.as_str(), bind.port);
-                conflicts.push(format!("{scheme} on port {port} needs tlsCertificateFilePath and tlsKeyFilePath"));
+                conflicts.push(format!("{scheme} on port {port} requires tlsCertificateFilePath and tlsKeyFilePath"));
             }
             if !self.listen_off_loopback && !security.authenticates && !is_loopback(&bind.host) {
                 conflicts.push(format!(

@@ -9,27 +9,27 @@ declare! {
     /// How fast topics may be used, where no policy says.
     pub struct Rates, "Rates";
 
-    /// Messages a second that a topic takes. Clients that are faster are not read from for a while.
+    /// Maximum messages published per second per topic. Faster producers are throttled.
     "maxPublishRatePerTopicInMessages" => publish_messages: Option<u32> as OrNone<Count> = "0", dynamic;
 
-    /// Bytes a second that a topic takes.
+    /// Maximum bytes published per second per topic.
     "maxPublishRatePerTopicInBytes" => publish_bytes: Option<u64> as OrNone<Bytes> = "0", dynamic;
 
-    /// Messages a second that all subscriptions of a topic hand out together.
+    /// Maximum messages dispatched per second per topic, across its subscriptions.
     "dispatchThrottlingRatePerTopicInMsg" => dispatch_messages: Option<u32> as OrNone<Count> = "0", dynamic;
 
-    /// Bytes a second that all subscriptions of a topic hand out together.
+    /// Maximum bytes dispatched per second per topic, across its subscriptions.
     "dispatchThrottlingRatePerTopicInByte" => dispatch_bytes: Option<u64> as OrNone<Bytes> = "0", dynamic;
 
-    /// Messages a second that a subscription hands out.
+    /// Maximum messages dispatched per second per subscription.
     "dispatchThrottlingRatePerSubscriptionInMsg" => subscription_messages: Option<u32> as OrNone<Count> = "0", dynamic;
 
-    /// Bytes a second that a subscription hands out.
+    /// Maximum bytes dispatched per second per subscription.
     "dispatchThrottlingRatePerSubscriptionInByte" => subscription_bytes: Option<u64> as OrNone<Bytes> = "0", dynamic;
 
-    /// How often a consumer may subscribe to a topic in a period.
+    /// Maximum subscribe requests per consumer and topic in one period.
     "subscribeThrottlingRatePerConsumer" => subscribes: Option<u32> as OrNone<Count> = "0", dynamic;
 
-    /// The length of that period.
+    /// Period of subscribeThrottlingRatePerConsumer.
     "subscribeRatePeriodPerConsumerInSecond" => subscribe_period: Duration as Seconds[1..=86_400] = "30", dynamic;
 }

@@ -12,70 +12,73 @@ declare! {
     /// Who may connect, and what they may do.
     pub struct Security, "Security";
 
-    /// Whether clients have to say who they are.
+    /// Whether clients must authenticate.
     "authenticationEnabled" => authenticates: bool as Switch = "false";
 
-    /// In which ways they may: Pulsar's classes for tokens, passwords and certificates.
+    /// Accepted authentication methods, by Pulsar's class names: tokens, passwords and TLS client certificates.
     "authenticationProviders" => providers: Option<BTreeSet<AuthenticationProvider>> as OrEmpty<SetOf<AuthenticationProvider>> = "";
 
-    /// How often it is looked whether a client's token has expired; it is asked for a new one then.
+    /// Interval between checks for expired tokens. A client with an expired token is asked for a new one.
     "authenticationRefreshCheckSeconds" => refresh_check: Duration as Seconds[1..=86_400] = "60";
 
-    /// The role of clients that do not say who they are. When empty, they are refused.
+    /// Role given to unauthenticated clients. Empty means that they are rejected.
     "anonymousUserRole" => anonymous: Option<String> as OrEmpty<Text> = "";
 
-    /// The key of tokens signed with HS256, HS384 or HS512: a file, `data:;base64,…`, or the key in base64.
+    /// Secret key for HS256, HS384 and HS512 tokens: `file:///…`, a path, `data:;base64,…` or bare base64. Use at least
+    /// 32 random bytes.
     "tokenSecretKey" => token_secret: Option<String> as OrEmpty<Text> = "";
 
-    /// The public key of tokens signed in another way, in the same forms.
+    /// Public key for RSA or ECDSA tokens, as PEM or DER, given like tokenSecretKey. Used only if tokenSecretKey is
+    /// empty.
     "tokenPublicKey" => token_public_key: Option<String> as OrEmpty<Text> = "";
 
-    /// How those are signed: RS256, RS384, RS512, PS256, PS384, PS512, ES256 or ES384.
+    /// Type of tokenPublicKey: RS256, RS384, RS512, PS256, PS384 or PS512 for RSA; ES256, ES384 or ES512 for ECDSA.
+    /// Tokens may use any algorithm that fits the key. Empty means RS256.
     "tokenPublicAlg" => token_algorithm: Option<String> as OrEmpty<Text> = "";
 
-    /// The claim of a token that has the role. When empty: sub.
+    /// Token claim that holds the role. Empty means sub.
     "tokenAuthClaim" => token_role_claim: Option<String> as OrEmpty<Text> = "";
 
-    /// The claim that says whom a token is for. When empty: aud.
+    /// Token claim that holds the audience. Requires tokenAudience. Empty means aud.
     "tokenAudienceClaim" => token_audience_claim: Option<String> as OrEmpty<Text> = "";
 
-    /// Whom tokens have to be for. When empty, it does not matter.
+    /// Audience that tokens must contain. Empty disables the check.
     "tokenAudience" => token_audience: Option<String> as OrEmpty<Text> = "";
 
     /// Clock difference tolerated when checking the exp and nbf claims of a token. Empty means 0.
     "tokenAllowedClockSkewSeconds" => token_clock_skew: Option<Duration> as OrEmpty<Seconds> = "";
 
-    /// Users and passwords as htpasswd writes them: a file, or `data:;base64,…`.
+    /// Users and password hashes in htpasswd format: a file or `data:;base64,…`.
     "basicAuthConf" => passwords: Option<String> as OrEmpty<Text> = "";
 
-    /// Whether clients may do only what tenants and namespaces permit.
+    /// Whether permissions are enforced. Without it, every authenticated client may do everything.
     "authorizationEnabled" => authorizes: bool as Switch = "false";
 
-    /// Roles that may do everything. Brokers and tools of the cluster need one.
+    /// Roles with all permissions. Brokers and cluster tools need one.
     "superUserRoles" => super_users: Option<BTreeSet<String>> as OrEmpty<SetOf<Text>> = "", dynamic;
 
-    /// Roles of proxies, which say for whom they come; both then need the permission.
+    /// Roles of proxies. A proxy must send its client's original principal, and both roles need the permission.
     "proxyRoles" => proxies: Option<BTreeSet<String>> as OrEmpty<SetOf<Text>> = "";
 
-    /// Whether a * at the beginning or the end of a role in a permission stands for anything.
+    /// Whether a leading or trailing `*` in a granted role is a wildcard.
     "authorizationAllowWildcardsMatching" => wildcards: bool as Switch = "false";
 
-    /// Whether /metrics needs a role too.
+    /// Whether `/metrics` requires authentication.
     "authenticateMetricsEndpoint" => protects_metrics: bool as Switch = "false";
 
-    /// The certificate of the ports with TLS, as PEM, followed by those that lead to a trusted one.
+    /// PEM file with the server certificate, followed by any intermediate certificates.
     "tlsCertificateFilePath" => certificate: Option<String> as OrEmpty<Text> = "";
 
-    /// Its private key, as PEM.
+    /// PEM file with the private key of tlsCertificateFilePath.
     "tlsKeyFilePath" => key: Option<String> as OrEmpty<Text> = "";
 
-    /// Certificates of those who vouch for clients that show one, as PEM.
+    /// PEM file with the CA certificates that verify client certificates.
     "tlsTrustCertsFilePath" => trust: Option<String> as OrEmpty<Text> = "";
 
-    /// Whether clients have to show a certificate.
+    /// Whether clients of the TLS ports must present a trusted certificate.
     "tlsRequireTrustedClientCertOnConnect" => requires_client_certificate: bool as Switch = "false";
 
-    /// How often the files of certificates are read again; never if it is 0.
+    /// Interval between reloads of the certificate files; 0 disables reloading.
     "tlsCertRefreshCheckDurationSec" => certificate_refresh: Duration as Seconds = "300";
 
     /// TLS versions accepted on brokerServicePortTls: TLSv1.2, TLSv1.3. Empty means both.
@@ -101,17 +104,16 @@ impl Security {
     /// What contradicts what.
     pub(crate) fn conflicts(&self, conflicts: &mut Vec<String>) {
         if self.authenticates && self.providers.is_none() && self.anonymous.is_none() {
-            conflicts.push("authenticationEnabled: nobody could connect without authenticationProviders".into());
+            conflicts.push("authenticationEnabled requires authenticationProviders or anonymousUserRole".into());
         }
         if self.authorizes && !self.authenticates {
-            conflicts.push("authorizationEnabled: nobody has a role without authenticationEnabled".into());
+            conflicts.push("authorizationEnabled requires authenticationEnabled".into());
         }
         if self.requires_client_certificate && self.trust.is_none() {
-            conflicts
-                .push("tlsRequireTrustedClientCertOnConnect: nobody is trusted without tlsTrustCertsFilePath".into());
+            conflicts.push("tlsRequireTrustedClientCertOnConnect requires tlsTrustCertsFilePath".into());
         }
         if self.certificate.is_some() != self.key.is_some() {
-            conflicts.push("tlsCertificateFilePath and tlsKeyFilePath need each other".into());
+            conflicts.push("tlsCertificateFilePath and tlsKeyFilePath must be set together".into());
         }
     }
 }

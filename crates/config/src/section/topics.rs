@@ -18,88 +18,88 @@ declare! {
     /// Whether non-persistent topics are served.
     "enableNonPersistentTopics" => non_persistent: bool as Switch = "true";
 
-    /// Whether a topic is made when a producer or consumer names one that is not there.
+    /// Whether a topic is created automatically when a producer or consumer first uses it.
     "allowAutoTopicCreation" => auto_create: bool as Switch = "true", dynamic;
 
-    /// What kind of topic is made then.
+    /// Type of automatically created topics.
     "allowAutoTopicCreationType" => auto_create_type: TopicType as TopicType = "non-partitioned", dynamic;
 
-    /// Partitions of a partitioned topic that is made then.
+    /// Number of partitions of an automatically created partitioned topic.
     "defaultNumPartitions" => default_partitions: u32 as Count[1..=100_000] = "1", dynamic;
 
-    /// How many partitions a partitioned topic may have.
+    /// Maximum partitions per topic, including automatically created topics.
     "maxNumPartitionsPerPartitionedTopic" => max_partitions: Option<u32> as OrNone<Count> = "0", dynamic;
 
-    /// Whether a subscription is made when a consumer names one that is not there.
+    /// Whether a subscription is created automatically when a consumer first uses it.
     "allowAutoSubscriptionCreation" => auto_create_subscription: bool as Switch = "true", dynamic;
 
-    /// Whether a topic can have policies of its own.
+    /// Whether topic-level policies are enabled.
     "topicLevelPoliciesEnabled" => topic_policies: bool as Switch = "true";
 
-    /// How many persistent topics a namespace may have, each partition counted.
+    /// Maximum persistent topics per namespace, counting each partition.
     "maxTopicsPerNamespace" => max_topics: Option<u32> as OrNone<Count> = "0", dynamic;
 
-    /// How many producers a topic may have.
+    /// Maximum producers per topic.
     "maxProducersPerTopic" => max_producers: Option<u32> as OrNone<Count> = "0";
 
-    /// How many consumers a topic may have.
+    /// Maximum consumers per topic.
     "maxConsumersPerTopic" => max_consumers: Option<u32> as OrNone<Count> = "0";
 
-    /// How many subscriptions a topic may have.
+    /// Maximum subscriptions per topic.
     "maxSubscriptionsPerTopic" => max_subscriptions: Option<u32> as OrNone<Count> = "0";
 
-    /// How many consumers a subscription may have.
+    /// Maximum consumers per subscription.
     "maxConsumersPerSubscription" => max_consumers_per_subscription: Option<u32> as OrNone<Count> = "0";
 
-    /// Whether every producer must encrypt what it publishes.
+    /// Whether producers must encrypt messages.
     "encryptionRequireOnProducer" => encryption_required: bool as Switch = "false";
 
-    /// What the broker notes of each entry of a persistent topic: when it came, and the number of its last message.
+    /// Broker entry metadata added to each persistent entry: the broker timestamp, the message index, or both.
     "brokerEntryMetadataInterceptors" => entry_notes: Option<BTreeSet<EntryNote>> as OrEmpty<SetOf<EntryNote>> = "";
 
-    /// Whether clients that understand these notes get them with the messages.
+    /// Whether broker entry metadata is sent to clients that support it.
     "exposingBrokerEntryMetadataToClientEnabled" => show_entry_notes: bool as Switch = "false";
 
     /// Whether inactive topics are deleted.
     "brokerDeleteInactiveTopicsEnabled" => delete_inactive: bool as Switch = "true", dynamic;
 
-    /// How often inactive topics are looked for.
+    /// Interval between checks for inactive topics.
     "brokerDeleteInactiveTopicsFrequencySeconds" => delete_inactive_interval: Duration as Seconds[1..=31_536_000]
         = "60", dynamic;
 
-    /// When a topic without producers and consumers counts as inactive.
+    /// Condition under which a topic without producers and consumers is inactive.
     "brokerDeleteInactiveTopicsMode" => delete_inactive_mode: InactiveTopicMode as InactiveTopicMode
         = "delete_when_no_subscriptions", dynamic;
 
-    /// Whether a partitioned topic is forgotten when its last partition is deleted for being inactive.
+    /// Whether a partitioned topic's metadata is deleted once its last partition is deleted as inactive.
     "brokerDeleteInactivePartitionedTopicMetadataEnabled" => delete_inactive_partitioned: bool as Switch
         = "false", dynamic;
 
-    /// How long a topic stays inactive before it is deleted. None: brokerDeleteInactiveTopicsFrequencySeconds.
+    /// Time a topic must be inactive before it is deleted. None means brokerDeleteInactiveTopicsFrequencySeconds.
     "brokerDeleteInactiveTopicsMaxInactiveDurationSeconds" => delete_inactive_after: Option<Duration>
         as OrNone<Seconds> = "", dynamic;
 
-    /// Bytes published since the last compaction of a topic after which it is compacted by itself.
+    /// Bytes published since a topic's last compaction that trigger automatic compaction.
     "brokerServiceCompactionThresholdInBytes" => compaction_threshold: Option<u64> as OrNone<Bytes> = "0";
 
-    /// How often topics are checked for that.
+    /// Interval between checks of the compaction threshold.
     "brokerServiceCompactionMonitorIntervalInSeconds" => compaction_interval: Duration as Seconds[1..=86_400] = "60";
 
-    /// Whether compaction leaves messages that have no key.
+    /// Whether compaction retains messages without a key.
     "topicCompactionRetainNullKey" => compaction_keeps_keyless: bool as Switch = "false";
 
-    /// Whether a producer without a schema is refused where the topic has one.
+    /// Whether producers without a schema are rejected on topics that have one.
     "isSchemaValidationEnforced" => enforce_schema: bool as Switch = "false";
 
-    /// Whether topics are chosen by a consumer's pattern here, instead of sending the whole list to the client.
+    /// Whether the broker evaluates topic patterns, instead of sending the full topic list to the client.
     "enableBrokerSideSubscriptionPatternEvaluation" => match_patterns: bool as Switch = "true";
 
-    /// Longest pattern that is matched here.
+    /// Maximum length of a topic pattern that the broker evaluates.
     "subscriptionPatternMaxLength" => max_pattern_length: u32 as Count[0..=100_000] = "50";
 
-    /// Whether producers and consumers may bring schemas that the topic does not have.
+    /// Whether producers and consumers may register new schemas.
     "isAllowAutoUpdateSchemaEnabled" => auto_update_schema: bool as Switch = "true", dynamic;
 
-    /// Which schema may follow which, where the namespace does not say.
+    /// Schema compatibility strategy, unless a namespace or topic policy overrides it.
     "schemaCompatibilityStrategy" => schema_compatibility: SchemaStrategy as SchemaStrategy = "FULL";
 }

@@ -45,7 +45,7 @@ fn wrong_configuration_is_refused_before_anything_is_made() {
         (&["--set", "nothing"][..], "write KEY=VALUE"),
         (&["--set", "brokerServicePrt=1"], "did you mean brokerServicePort"),
         (&["--set", "bindAddress=0.0.0.0"], "listenOffLoopback=true"),
-        (&["--set", "authenticationEnabled=true"], "nobody could connect without authenticationProviders"),
+        (&["--set", "authenticationEnabled=true"], "authenticationEnabled requires authenticationProviders"),
         (&["-c", file], "broker.conf, line 2: maxMessageSize = `12MB` is not valid: expected a whole number of bytes"),
         (&["-c", "/no/such/file"], "cannot read the configuration file /no/such/file"),
     ] {

@@ -37,13 +37,13 @@ pub(super) fn encode(schema: Option<&Schema>) -> Result<Bytes, String> {
 }
 
 pub(super) fn decode(bytes: &Bytes) -> Result<Option<Schema>, String> {
-    let end = bytes.iter().position(|&byte| byte == b'\n').ok_or("its first line has no end")?;
+    let end = bytes.iter().position(|&byte| byte == b'\n').ok_or("the header line is not terminated")?;
     let header: Header = serde_json::from_slice(&bytes[..end]).map_err(|error| error.to_string())?;
     if header.deleted {
         return Ok(None);
     }
     let schema_type = SchemaType::from_name(&header.schema_type)
-        .ok_or_else(|| format!("its type {} is unknown", header.schema_type))?;
+        .ok_or_else(|| format!("unknown schema type {}", header.schema_type))?;
     Ok(Some(Schema {
         schema_type,
         data: bytes.slice(end + 1..),

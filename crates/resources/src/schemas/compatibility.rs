@@ -101,16 +101,17 @@ impl Schema {
                 .map(drop)
                 .map_err(|why| invalid(&why)),
             SchemaType::ProtobufNative => {
-                root_message(&self.data).map(drop).ok_or_else(|| invalid(&"it names no root message"))
+                root_message(&self.data).map(drop).ok_or_else(|| invalid(&"the root message name is missing"))
             }
             SchemaType::KeyValue => {
-                let (key, value) = key_value::parts(self).ok_or_else(|| invalid(&"its two parts do not fill it"))?;
+                let (key, value) = key_value::parts(self)
+                    .ok_or_else(|| invalid(&"the key and value lengths do not match the data"))?;
                 key.check()?;
                 value.check()
             }
             SchemaType::None | SchemaType::String | SchemaType::AutoConsume => Ok(()),
             _ if self.data.is_empty() => Ok(()),
-            _ => Err(invalid(&format_args!("it must be empty, but has {} bytes", self.data.len()))),
+            _ => Err(invalid(&format_args!("expected no data, found {} bytes", self.data.len()))),
         }
     }
 
@@ -169,22 +170,22 @@ impl Schema {
                     (Err(why), _) | (_, Err(why)) => return refuse(&why),
                 };
                 if backward && !new.reads(&old) {
-                    return refuse("it cannot read what was written with an earlier version");
+                    return refuse("the new schema cannot read data written with an earlier version");
                 }
                 if forward && !old.reads(&new) {
-                    return refuse("an earlier version cannot read what is written with it");
+                    return refuse("an earlier version cannot read data written with the new schema");
                 }
                 Ok(())
             }
             SchemaType::ProtobufNative if root_message(&self.data) != root_message(&old.data) => {
-                refuse("the root message of Protobuf may not change")
+                refuse("the Protobuf root message must not change")
             }
             SchemaType::KeyValue => match (key_value::parts(self), key_value::parts(old)) {
                 (Some((key, value)), Some((old_key, old_value))) => {
                     key.check_pair(&old_key, strategy)?;
                     value.check_pair(&old_value, strategy)
                 }
-                _ => refuse("its two parts do not fill it"),
+                _ => refuse("the key and value lengths do not match the data"),
             },
             _ => Ok(()),
         }

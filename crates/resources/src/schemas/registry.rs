@@ -141,7 +141,7 @@ impl Schemas {
             let page = page.map_err(|error| of_store(error, topic))?;
             for (row, record) in &page {
                 let corrupt = |why| Error::Corrupt { what: what(topic), why };
-                let version = path::name(row).parse().map_err(|_| corrupt(format!("{row} is no version")))?;
+                let version = path::name(row).parse().map_err(|_| corrupt(format!("{row} is not a schema version")))?;
                 show(StoredSchema { version, schema: codec::decode(&record.value).map_err(corrupt)? });
             }
             if page.len() < AT_ONCE {

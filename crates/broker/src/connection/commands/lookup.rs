@@ -85,7 +85,7 @@ async fn count(caller: &Caller, command: &CommandPartitionedTopicMetadata) -> Re
     let _permit = core
         .lookups
         .try_acquire()
-        .map_err(|_| Failure::new(ServerError::TooManyRequests, "too many lookups are being served"))?;
+        .map_err(|_| Failure::new(ServerError::TooManyRequests, "too many concurrent lookup requests"))?;
     let may_create = command.metadata_auto_creation_enabled.unwrap_or(true);
     lookup::partitions(core, &name, may_create).await
 }

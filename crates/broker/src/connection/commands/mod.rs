@@ -92,7 +92,7 @@ pub(super) fn handle(shard: &Rc<Shard>, connection: &Rc<Connection>, command: Ba
         ($field:ident) => {
             match command.$field {
                 Some(body) => *body,
-                None => return Err(Ended::Protocol(format!("{kind:?} without its body"))),
+                None => return Err(Ended::Protocol(format!("{kind:?} command has no body"))),
             }
         };
     }
@@ -113,7 +113,7 @@ pub(super) fn handle(shard: &Rc<Shard>, connection: &Rc<Connection>, command: Ba
         Type::GetSchema => schemas::get(caller, body!(get_schema)),
         Type::GetOrCreateSchema => schemas::get_or_create(caller, body!(get_or_create_schema)),
         Type::AuthResponse => authentication::renew(shard, connection, &body!(auth_response))?,
-        Type::Connect => return Err(Ended::Protocol("CONNECT on a connection that is open".into())),
+        Type::Connect => return Err(Ended::Protocol("CONNECT on an established connection".into())),
         Type::TcClientConnectRequest => {
             caller.fail(body!(tc_client_connect_request).request_id, &no_transactions());
         }

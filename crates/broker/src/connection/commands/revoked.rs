@@ -95,7 +95,7 @@ async fn is_revoked(shard: &Rc<Shard>, connection: &Rc<Connection>, operation: &
     match shard.core.allows(&role, proxy.as_ref(), operation).await {
         Ok(allowed) => !allowed,
         Err(failure) => {
-            tracing::warn!(client = %connection.address, %failure, "permissions cannot be checked again yet");
+            tracing::warn!(client = %connection.address, %failure, "failed to recheck permissions; will retry");
             *all = false;
             false
         }

@@ -98,7 +98,7 @@ async fn find(caller: &Caller, command: &CommandGetSchema) -> Result<(u64, Schem
         },
     };
     let (version, schema) =
-        found.ok_or_else(|| Failure::no_topic(format!("Topic {name} has no schema, or not this version")))?;
+        found.ok_or_else(|| Failure::no_topic(format!("Schema or schema version not found for topic {name}")))?;
     Ok((version, to_wire(&name, schema)))
 }
 

@@ -59,7 +59,7 @@ impl Definition {
     /// # Errors
     /// What is wrong with it.
     pub(in crate::schemas) fn parse(text: &[u8]) -> Result<Self, String> {
-        let value: Value = serde_json::from_slice(text).map_err(|error| format!("it is no JSON: {error}"))?;
+        let value: Value = serde_json::from_slice(text).map_err(|error| format!("invalid JSON: {error}"))?;
         let mut reader = Reader::default();
         reader.definition.root = reader.read(&value, "")?;
         Ok(reader.definition)
@@ -100,7 +100,7 @@ impl Reader {
                 Ok(self.add(Type::Union(branches)))
             }
             Value::Object(object) => self.read_object(object, space),
-            _ => Err(format!("{value} is no type")),
+            _ => Err(format!("{value} is not a type")),
         }
     }
 
@@ -109,13 +109,13 @@ impl Reader {
             return Ok(self.add(plain));
         }
         let known = self.named.get(&full_name(name, space)).or_else(|| self.named.get(name));
-        known.copied().ok_or_else(|| format!("there is no type '{name}'"))
+        known.copied().ok_or_else(|| format!("undefined type '{name}'"))
     }
 
     fn read_object(&mut self, object: &Map<String, Value>, space: &str) -> Result<Id, String> {
-        let kind = object.get("type").ok_or("a type is without \"type\"")?;
+        let kind = object.get("type").ok_or("a type is missing \"type\"")?;
         let Some(name) = kind.as_str() else { return self.read(kind, space) };
-        let part = |key: &str| object.get(key).ok_or_else(|| format!("{name} is without \"{key}\""));
+        let part = |key: &str| object.get(key).ok_or_else(|| format!("{name} is missing \"{key}\""));
         match name {
             "array" => {
                 let items = self.read(part("items")?, space)?;
@@ -126,16 +126,16 @@ impl Reader {
                 Ok(self.add(Type::Map(values)))
             }
             "enum" => {
-                let symbols = part("symbols")?.as_array().ok_or("the symbols of an enum are no list")?;
+                let symbols = part("symbols")?.as_array().ok_or("enum symbols must be an array")?;
                 if !symbols.iter().all(|symbol| symbol.as_str().is_some_and(is_name)) {
-                    return Err("a symbol of an enum is no name".into());
+                    return Err("an enum symbol is not a valid name".into());
                 }
                 let name = self.name(object, space)?;
                 let id = self.add(Type::Enum(name.clone()));
                 self.define(name, id)
             }
             "fixed" => {
-                let size = part("size")?.as_u64().ok_or("the size of a fixed is no number")?;
+                let size = part("size")?.as_u64().ok_or("the size of a fixed type must be a number")?;
                 let name = self.name(object, space)?;
                 let id = self.add(Type::Fixed(name.clone(), size));
                 self.define(name, id)
@@ -153,9 +153,9 @@ impl Reader {
         let id = self.add(Type::Record(empty));
         self.define(name.clone(), id)?;
         let mut record = Record { name, fields: BTreeMap::new(), aliases: HashMap::new() };
-        for field in fields.as_array().ok_or("the fields of a record are no list")? {
+        for field in fields.as_array().ok_or("record fields must be an array")? {
             let called = field.get("name").and_then(Value::as_str).filter(|name| is_name(name));
-            let called = called.ok_or_else(|| format!("a field of {} has no proper name", record.name))?;
+            let called = called.ok_or_else(|| format!("a field of {} has no valid name", record.name))?;
             let kind = field.get("type").ok_or_else(|| format!("field {called} has no type"))?;
             let kind = self.read(kind, &inner)?;
             for alias in texts(field.get("aliases")) {
@@ -163,7 +163,7 @@ impl Reader {
             }
             let field = Field { kind, has_default: field.get("default").is_some() };
             if record.fields.insert(called.to_owned(), field).is_some() {
-                return Err(format!("{} has two fields called {called}", record.name));
+                return Err(format!("{} has the duplicate field {called}", record.name));
             }
         }
         self.definition.types[id] = Type::Record(record);
@@ -174,7 +174,7 @@ impl Reader {
     fn name(&mut self, object: &Map<String, Value>, space: &str) -> Result<String, String> {
         let name = object.get("name").and_then(Value::as_str).ok_or("a named type has no name")?;
         if !is_name(name.rsplit_once('.').map_or(name, |(_, last)| last)) || primitive(name).is_some() {
-            return Err(format!("'{name}' cannot be the name of a type"));
+            return Err(format!("invalid type name '{name}'"));
         }
         let space = object.get("namespace").and_then(Value::as_str).unwrap_or(space);
         let name = full_name(name, space);
@@ -187,7 +187,7 @@ impl Reader {
     fn define(&mut self, name: String, id: Id) -> Result<Id, String> {
         match self.named.insert(name.clone(), id) {
             None => Ok(id),
-            Some(_) => Err(format!("there are two types called {name}")),
+            Some(_) => Err(format!("duplicate type {name}")),
         }
     }
 }
