@@ -234,6 +234,11 @@ impl Broker {
         Handle::new(self.core.clone())
     }
 
+    /// Returns the epoch of this run. Orphan collection treats ledgers created under it as in use.
+    pub fn epoch(&self) -> Epoch {
+        self.core.epoch
+    }
+
     /// Hands what it serves over to other brokers, if there are any, stops accepting clients, closes every topic so that
     /// nothing is to be recovered, and ends the threads.
     #[boxed]
