@@ -2,6 +2,7 @@
 
 mod balancing;
 mod bookkeeper;
+mod bus;
 mod cluster;
 mod deduplication;
 mod links;
@@ -18,6 +19,7 @@ mod topics;
 
 pub use balancing::Balancing;
 pub use bookkeeper::BookKeeper;
+pub use bus::{Bus, BusDurability, BusPickStrategy, BusTls};
 pub use cluster::Cluster;
 pub use deduplication::Deduplication;
 pub use links::Links;
@@ -51,4 +53,5 @@ pub(crate) const ALL: &[&[Key]] = &[
     Rates::KEYS,
     Storage::KEYS,
     BookKeeper::KEYS,
+    Bus::KEYS,
 ];

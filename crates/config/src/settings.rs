@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 
 use crate::kind::Kind;
 use crate::section::{
-    Balancing, BookKeeper, Cluster, Deduplication, Links, LoadManager, Network, Rates, Retention, Security, Shedding,
-    Splitting, Storage, Subscriptions, Topics,
+    Balancing, BookKeeper, Bus, Cluster, Deduplication, Links, LoadManager, Network, Rates, Retention, Security,
+    Shedding, Splitting, Storage, Subscriptions, Topics,
 };
 use crate::source::Assignment;
 use crate::{Key, Origin, Problem, Problems, key};
@@ -80,6 +80,8 @@ pub struct Settings {
     pub storage: Storage,
     /// Ledgers on the bookies of a cluster.
     pub bookkeeper: BookKeeper,
+    /// The server bus.
+    pub bus: Bus,
     texts: Texts,
 }
 
@@ -123,6 +125,7 @@ impl Settings {
         let rates = Rates::read(&texts, &mut problems);
         let storage = Storage::read(&texts, &mut problems);
         let bookkeeper = BookKeeper::read(&texts, &mut problems);
+        let bus = Bus::read(&texts, &mut problems);
 
         let mut conflicts = Vec::new();
         if let (Some(network), Some(security)) = (&network, &security) {
@@ -164,10 +167,13 @@ impl Settings {
                 rates: rates?,
                 storage: storage?,
                 bookkeeper: bookkeeper?,
+                bus: bus?,
                 texts,
             })
         };
-        Ok(whole().expect("a section that cannot be read adds a problem"))
+        let settings = whole().expect("a section that cannot be read adds a problem");
+        problems.extend(Bus::conflicts(&settings).into_iter().map(Problem::Conflict));
+        if problems.is_empty() { Ok(settings) } else { Err(Problems(problems)) }
     }
 
     /// The value of a key as it was given; `None` when no key of that name has an effect.

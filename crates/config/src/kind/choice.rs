@@ -33,6 +33,8 @@ macro_rules! choice {
     };
 }
 
+pub(crate) use choice;
+
 choice! {
     /// Where ledgers are.
     pub enum LedgerStore {

@@ -26,6 +26,7 @@ const OURS: &[&str] = &[
 
 /// Keys that Pulsar's authentication providers read out of its configuration file, where they are empty.
 const OF_PROVIDERS: &[&str] = &[
+    "tokenAllowedClockSkewSeconds",
     "tokenSecretKey",
     "tokenPublicKey",
     "tokenPublicAlg",
@@ -82,7 +83,7 @@ fn defaults_and_dynamic_flags_are_pulsars() {
         .iter()
         .map(|field| (field[0].as_str().expect("a name"), field))
         .collect();
-    for key in keys() {
+    for key in keys().filter(|key| !key.name.starts_with("evento.")) {
         let Some(field) = pulsar.get(key.name) else {
             let is_known = OURS.contains(&key.name) || OF_PROVIDERS.contains(&key.name) && key.default.is_empty();
             assert!(is_known, "{} is not one of Pulsar's", key.name);
