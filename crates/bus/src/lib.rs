@@ -42,6 +42,8 @@ mod message;
 mod partition;
 mod router;
 mod server;
+#[cfg(test)]
+mod simulation;
 mod status;
 
 pub use authentication::{Authentication, TokenValidator};

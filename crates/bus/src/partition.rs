@@ -17,6 +17,8 @@ mod mailboxes;
 mod outcomes;
 mod record;
 mod recovery;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use claims::Claims;
 pub(crate) use journal::{Batch, Sequence};

@@ -30,6 +30,8 @@ mod output;
 mod policies;
 mod requests;
 mod session;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use output::{Action, LocalRun, Outbound, Output};
 

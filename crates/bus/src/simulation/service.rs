@@ -1,0 +1,81 @@
+//! A simulated caller or handler process.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use plerion_evento_wire::names::payload;
+use plerion_evento_wire::{Discovery, Hello, Message, Notification, Registration, Response};
+use uuid::Uuid;
+
+use super::history::History;
+use crate::message::SessionId;
+
+#[derive(Default)]
+pub(super) struct Service {
+    pub(super) process: Uuid,
+    pub(super) has_boot_id: bool,
+    pub(super) session: Option<SessionId>,
+    /// A hung process neither finishes work nor answers Pings.
+    pub(super) is_hung: bool,
+    working: VecDeque<Uuid>,
+    cache: BTreeMap<Uuid, Bytes>,
+}
+
+impl Service {
+    pub(super) fn boot(process: Uuid, has_boot_id: bool) -> Self {
+        Self { process, has_boot_id, ..Self::default() }
+    }
+
+    pub(super) fn handshake(&self, index: usize, is_handler: bool) -> VecDeque<Bytes> {
+        let hello = Hello {
+            protocol_version: 2,
+            bundle_id: "shop".into(),
+            instance_id: format!("service-{index}").into(),
+            capabilities: vec!["outcome".into()],
+            boot_id: self.has_boot_id.then_some(self.process),
+            ..Hello::default()
+        };
+        let handler_payload_types = Vec::from_iter(is_handler.then(|| "Work".into()));
+        let notifications = [
+            (payload::REGISTRATION, Registration { bundle_version: 1, handler_payload_types }.encode()),
+            (payload::ENABLE, Bytes::new()),
+            (payload::DISCOVERY, Discovery::default().encode()),
+        ];
+        let notifications = notifications.map(|(name, payload)| {
+            Notification { payload_type: name.into(), payload, ..Notification::default() }.encode()
+        });
+        [hello.encode()].into_iter().chain(notifications).collect()
+    }
+
+    /// Handles a message and returns the immediate reply, if any.
+    pub(super) fn receive(&mut self, body: &Bytes, history: &mut History) -> Option<Bytes> {
+        let message = Message::decode(body).unwrap();
+        let id = message.correlation_id();
+        match message {
+            Message::Ping(ping) if !self.is_hung => return Some(ping.pong(0).encode()),
+            Message::Request(_) if self.cache.contains_key(&id) => return self.cache.get(&id).cloned(),
+            Message::Request(_) if !self.working.contains(&id) => self.working.push_back(id),
+            Message::Response(response) => {
+                history.trace(id).is_received |= response.failure.is_none();
+                history.trace(id).replies += 1;
+            }
+            _ => {}
+        }
+        None
+    }
+
+    /// Finishes one request and returns its response.
+    pub(super) fn work(&mut self, history: &mut History) -> Option<Bytes> {
+        let id = self.working.pop_front_if(|_| !self.is_hung)?;
+        let size = if id.as_u128() % 25 == 24 { 300_000 } else { 8 };
+        let response = Response::success(id, self.process.to_string().into(), vec![0; size].into(), 0).encode();
+        history.trace(id).produced = Some(response.clone());
+        self.cache.insert(id, response.clone());
+        Some(response)
+    }
+
+    pub(super) fn abandon_work(&mut self) {
+        self.working.clear();
+        self.is_hung = false;
+    }
+}
