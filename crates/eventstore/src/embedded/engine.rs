@@ -1,0 +1,117 @@
+//! Recovery and the write path of the embedded store.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use plerion_clock::SharedClock;
+use plerion_managed_log::records::{Appended, Position, RecordLog};
+use prost::Message;
+use tokio::sync::{mpsc, oneshot};
+
+use super::index::Index;
+use super::read;
+use super::record::Record;
+use crate::backend::{Append, Loaded};
+use crate::{Command, ContextFilter, Error, StoredEvent};
+
+/// An open log with its index.
+pub(crate) struct Engine {
+    log: RecordLog,
+    index: Rc<Index>,
+    clock: SharedClock,
+    /// The last sequence number handed out, which may not be durable yet.
+    last_assigned: Cell<i64>,
+    /// The queue of [`publish`], which `None` ends.
+    pending: mpsc::UnboundedSender<Option<Pending>>,
+}
+
+struct Pending {
+    durable: Appended,
+    record: Record,
+    reply: oneshot::Sender<Result<i64, Error>>,
+    /// Holds the locks until the event is visible.
+    _append: Append,
+}
+
+impl Engine {
+    /// Checks that the index belongs to the log, and adds the records that it lacks.
+    pub(super) async fn recover(log: RecordLog, index: Rc<Index>, clock: SharedClock) -> Result<Self, Error> {
+        if let Some(last) = index.last() {
+            match Record::read(&log, last.link).await {
+                Ok(record) if record.request_id() == last.request_id => {}
+                Ok(record) => return Err(index.mismatch(format!("event {} differs", record.sequence))),
+                Err(Error::Corrupt(problem)) => return Err(index.mismatch(problem)),
+                Err(error) => return Err(error),
+            }
+        }
+        let indexed = index.last_sequence();
+        let mut replay = log.replay(index.last().map_or(Position::EARLIEST, |last| last.link.position().after()));
+        while let Some((position, bytes)) = replay.next().await? {
+            index.insert(position, &Record::parse(bytes, index.last_sequence() + 1)?).await;
+            if !index.is_healthy() {
+                return Err(Error::Unavailable("failed to write the event index".to_owned()));
+            }
+        }
+        let events = index.last_sequence();
+        tracing::info!(event = %"event_store_opened", events, replayed = events - indexed);
+        let (pending, queue) = mpsc::unbounded_channel();
+        tokio::task::spawn_local(publish(queue, Rc::clone(&index)));
+        Ok(Self { log, index, clock, last_assigned: Cell::new(events), pending })
+    }
+
+    pub(super) fn is_healthy(&self) -> bool {
+        self.log.failure().is_none() && self.index.is_healthy()
+    }
+
+    pub(crate) fn last_sequence(&self) -> i64 {
+        self.index.last_sequence()
+    }
+
+    pub(crate) async fn load(&self, command: &Command, known_version: i64) -> Result<Loaded, Error> {
+        read::load(&self.log, &self.index, command, known_version).await
+    }
+
+    pub(crate) async fn fetch(
+        &self,
+        filter: &ContextFilter,
+        after: i64,
+        limit: usize,
+    ) -> Result<Vec<StoredEvent>, Error> {
+        read::fetch(&self.log, &self.index, filter, after, limit).await
+    }
+
+    /// Appends a commit. The locks in `append` rule out another pending append of its aggregate or request, and the
+    /// log's epoch fences other processes.
+    pub(crate) async fn append(&self, append: Append) -> Result<i64, Error> {
+        let head = append.command.stream().map(|id| self.index.head(id)).transpose()?.flatten();
+        if head.map_or(0, |head| head.sequence) != append.expected_version {
+            return Err(Error::Conflict);
+        }
+        self.last_assigned.update(|last| last + 1);
+        let record = Record::new(&append, self.last_assigned.get(), self.clock.wall_ms().cast_signed(), head);
+        let durable = self.log.append(record.encode_to_vec().into());
+        let (reply, result) = oneshot::channel();
+        self.pending.send(Some(Pending { durable, record, reply, _append: append })).map_err(|_| Error::closed())?;
+        result.await.map_err(|_| Error::closed())?
+    }
+
+    pub(super) async fn close(&self) {
+        if let Err(error) = self.log.close().await {
+            tracing::warn!(%error, "failed to close the event log; it is recovered when reopened");
+        }
+        let _ = self.pending.send(None);
+        self.pending.closed().await;
+    }
+}
+
+/// Makes appends visible in log order, each once it is durable.
+async fn publish(mut queue: mpsc::UnboundedReceiver<Option<Pending>>, index: Rc<Index>) {
+    while let Some(Some(pending)) = queue.recv().await {
+        let durable = pending.durable.await;
+        if let Ok(position) = durable {
+            index.insert(position, &pending.record).await;
+        }
+        let _ = pending.reply.send(durable.map(|_| pending.record.sequence).map_err(Error::from));
+    }
+    index.close().await;
+}

@@ -1,0 +1,91 @@
+//! The index entries of the most recent records, held in memory until they are flushed.
+
+use std::collections::HashMap;
+
+use plerion_managed_log::records::Position;
+use prost::Message;
+use uuid::Uuid;
+
+use super::record::{Link, Record};
+use crate::ContextFilter;
+
+/// These bound what a fetch reads in vain before it reaches its first event.
+const MAX_SPAN_EVENTS: i64 = 1024;
+const MAX_SPAN_BYTES: usize = 1 << 20;
+
+/// A stretch of the log that starts and ends with an event of one context.
+#[derive(Clone, Copy)]
+pub(super) struct Span {
+    pub(super) first: Link,
+    pub(super) last_sequence: i64,
+}
+
+/// The spans of one context, oldest first.
+#[derive(Default)]
+pub(super) struct Spans {
+    pub(super) spans: Vec<Span>,
+    /// The memtable's `log_bytes` at the start of the last span.
+    last_offset: usize,
+}
+
+/// The last record that an index covers. The request id tells this log from any other.
+#[derive(Clone, Copy)]
+pub(super) struct Checkpoint {
+    pub(super) link: Link,
+    pub(super) request_id: Uuid,
+}
+
+#[derive(Default)]
+pub(super) struct Memtable {
+    /// The last event of each aggregate.
+    pub(super) heads: HashMap<String, Link>,
+    pub(super) requests: HashMap<Uuid, Link>,
+    pub(super) by_context: HashMap<String, Spans>,
+    pub(super) any_context: Spans,
+    pub(super) checkpoint: Option<Checkpoint>,
+    pub(super) newest_ms: i64,
+    /// The size of the records covered.
+    pub(super) log_bytes: usize,
+}
+
+impl Memtable {
+    pub(super) fn insert(&mut self, position: Position, record: &Record) {
+        let link = Link { sequence: record.sequence, ledger: position.ledger, entry: position.entry };
+        if let Some(aggregate_id) = record.stream() {
+            self.heads.insert(aggregate_id.to_owned(), link);
+        }
+        self.requests.insert(record.request_id(), link);
+        self.by_context.entry(record.context.clone()).or_default().push(link, self.log_bytes);
+        self.any_context.push(link, self.log_bytes);
+        self.checkpoint = Some(Checkpoint { link, request_id: record.request_id() });
+        self.newest_ms = self.newest_ms.max(record.created_at_ms);
+        self.log_bytes += record.encoded_len();
+    }
+
+    /// Returns the earliest span that holds a matching event after `after`.
+    pub(super) fn next_span(&self, filter: &ContextFilter, after: i64) -> Option<Span> {
+        if filter.matches_all() {
+            return self.any_context.next(after);
+        }
+        let matching = self.by_context.iter().filter(|(context, _)| filter.matches(context));
+        matching.filter_map(|(_, spans)| spans.next(after)).min_by_key(|span| span.first.sequence)
+    }
+}
+
+impl Spans {
+    fn push(&mut self, link: Link, offset: usize) {
+        if let Some(span) = self.spans.last_mut()
+            && link.sequence - span.first.sequence < MAX_SPAN_EVENTS
+            && offset - self.last_offset < MAX_SPAN_BYTES
+        {
+            span.last_sequence = link.sequence;
+        } else {
+            self.spans.push(Span { first: link, last_sequence: link.sequence });
+            self.last_offset = offset;
+        }
+    }
+
+    fn next(&self, after: i64) -> Option<Span> {
+        self.spans.iter().find(|span| span.last_sequence > after).copied()
+    }
+}

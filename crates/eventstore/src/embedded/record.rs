@@ -1,0 +1,137 @@
+//! The stored form of a commit: one protocol buffer per log record.
+
+use bytes::Bytes;
+use plerion_managed_log::records::{Position, RecordLog};
+use prost::Message;
+use uuid::Uuid;
+
+use crate::backend::Append;
+use crate::{Error, Event, StoredEvent};
+
+/// Raised only by a change that older readers must not ignore.
+const FORMAT: u32 = 1;
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Record {
+    #[prost(uint32, tag = "1")]
+    format: u32,
+    #[prost(int64, tag = "2")]
+    pub(super) sequence: i64,
+    #[prost(int64, tag = "3")]
+    pub(super) created_at_ms: i64,
+    #[prost(string, optional, tag = "4")]
+    aggregate_id: Option<String>,
+    /// Whether the event belongs to the aggregate's history, which a service event does not.
+    #[prost(bool, tag = "5")]
+    is_in_stream: bool,
+    /// The aggregate's previous event.
+    #[prost(message, optional, tag = "6")]
+    pub(super) previous: Option<Link>,
+    #[prost(string, tag = "7")]
+    name: String,
+    #[prost(string, tag = "8")]
+    pub(super) context: String,
+    #[prost(bytes = "bytes", tag = "9")]
+    pub(super) message: Bytes,
+    #[prost(bytes = "bytes", optional, tag = "10")]
+    pub(super) snapshot: Option<Bytes>,
+    #[prost(bool, tag = "11")]
+    deletes_aggregate: bool,
+    #[prost(fixed64, tag = "12")]
+    request_id_high: u64,
+    #[prost(fixed64, tag = "13")]
+    request_id_low: u64,
+    #[prost(string, tag = "14")]
+    pub(super) command_name: String,
+    /// The response up to the copy of `message` that it usually contains, or all of it.
+    #[prost(bytes = "bytes", tag = "15")]
+    response_prefix: Bytes,
+    /// The response after that copy.
+    #[prost(bytes = "bytes", optional, tag = "16")]
+    response_suffix: Option<Bytes>,
+}
+
+/// A reference to a record.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(super) struct Link {
+    #[prost(int64, tag = "1")]
+    pub(super) sequence: i64,
+    #[prost(int64, tag = "2")]
+    pub(super) ledger: i64,
+    #[prost(int64, tag = "3")]
+    pub(super) entry: i64,
+}
+
+impl Link {
+    pub(super) fn position(self) -> Position {
+        Position::new(self.ledger, self.entry)
+    }
+}
+
+impl Record {
+    pub(super) fn new(append: &Append, sequence: i64, created_at_ms: i64, previous: Option<Link>) -> Self {
+        let Append { command, commit, .. } = append;
+        let Event { name, context, message } = commit.event.clone();
+        let (request_id_high, request_id_low) = command.request_id.as_u64_pair();
+        let copy_at = memchr::memmem::find(&commit.response, &message);
+        Self {
+            format: FORMAT,
+            sequence,
+            created_at_ms,
+            aggregate_id: command.aggregate_id.clone(),
+            is_in_stream: command.stream().is_some(),
+            previous,
+            snapshot: commit.snapshot.clone(),
+            deletes_aggregate: commit.deletes_aggregate,
+            request_id_high,
+            request_id_low,
+            command_name: command.name.clone(),
+            response_prefix: commit.response.slice(..copy_at.unwrap_or(commit.response.len())),
+            response_suffix: copy_at.map(|start| commit.response.slice(start + message.len()..)),
+            name,
+            context,
+            message,
+        }
+    }
+
+    /// Decodes the record that must have the number `sequence`, so that a gap or a wrong link is never overlooked.
+    pub(super) fn parse(bytes: Bytes, sequence: i64) -> Result<Self, Error> {
+        let problem = match Self::decode(bytes) {
+            Ok(record) if record.format != FORMAT => format!("unknown format {}; use a later release", record.format),
+            Ok(record) if record.sequence != sequence => format!("found event {} in its place", record.sequence),
+            Ok(record) => return Ok(record),
+            Err(error) => error.to_string(),
+        };
+        Err(Error::Corrupt(format!("event {sequence}: {problem}")))
+    }
+
+    pub(super) async fn read(log: &RecordLog, link: Link) -> Result<Self, Error> {
+        Self::parse(log.read(link.position()).await?, link.sequence)
+    }
+
+    pub(super) fn stream(&self) -> Option<&str> {
+        self.aggregate_id.as_deref().filter(|_| self.is_in_stream)
+    }
+
+    pub(super) fn request_id(&self) -> Uuid {
+        Uuid::from_u64_pair(self.request_id_high, self.request_id_low)
+    }
+
+    pub(super) fn response(&self) -> Bytes {
+        match &self.response_suffix {
+            Some(suffix) => [&self.response_prefix[..], &self.message[..], &suffix[..]].concat().into(),
+            None => Bytes::copy_from_slice(&self.response_prefix),
+        }
+    }
+
+    pub(super) fn into_event(self) -> StoredEvent {
+        // Copied, because a slice would keep the log's whole read buffer alive.
+        let event = Event { name: self.name, context: self.context, message: Bytes::copy_from_slice(&self.message) };
+        StoredEvent {
+            sequence: self.sequence,
+            aggregate_id: self.aggregate_id,
+            created_at_ms: self.created_at_ms,
+            event,
+        }
+    }
+}

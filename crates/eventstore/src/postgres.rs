@@ -1,0 +1,130 @@
+//! The PostgreSQL backend, on the tables of an Evento server.
+//!
+//! Concurrent commands are batched: one round trip locks and loads many of them, and one statement commits many. No
+//! statement waits for a command's lock and no transaction spans round trips, so a stalled server delays only the keys
+//! that it holds, and only until its leases expire.
+
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::task::spawn_local;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::backend::{Append, Loaded};
+use crate::{Command, ContextFilter, Error, StoredEvent};
+
+mod batch;
+mod database;
+mod fetch;
+mod json;
+mod lease;
+mod load;
+mod prune;
+mod tls;
+mod write;
+
+use batch::Batcher;
+use database::Database;
+pub(crate) use lease::Lease;
+use lease::Leases;
+use load::LoadRequest;
+use write::Write;
+
+/// Two, so that one long history does not hold up every other command.
+const CONCURRENT_LOADS: usize = 2;
+const MIN_LOCK_POLL_INTERVAL: Duration = Duration::from_millis(1);
+const MAX_LOCK_POLL_INTERVAL: Duration = Duration::from_millis(32);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Settings of the PostgreSQL backend.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct PostgresConfig {
+    /// A `postgresql://` URL, optionally with a `jdbc:` prefix.
+    pub url: String,
+    /// Overrides the URL's user.
+    pub user: Option<String>,
+    /// Overrides the URL's password.
+    pub password: Option<String>,
+    /// A PEM file of trusted certificates. With it, connections require TLS and verify the server's name.
+    pub trusted_certificates: Option<PathBuf>,
+    /// The time for which a lock outlives a server that has stopped renewing it.
+    pub lease: Duration,
+}
+
+impl PostgresConfig {
+    /// Returns the default settings.
+    pub fn new(url: impl Into<String>) -> Self {
+        Self { url: url.into(), user: None, password: None, trusted_certificates: None, lease: Duration::from_secs(10) }
+    }
+}
+
+pub(crate) struct Postgres {
+    database: Database,
+    loads: Batcher<LoadRequest>,
+    writes: Batcher<Write>,
+    leases: Rc<Leases>,
+    _maintenance: [AbortOnDropHandle<()>; 2],
+}
+
+impl Postgres {
+    pub(crate) async fn open(config: &PostgresConfig, response_ttl: Duration) -> Result<Self, Error> {
+        let database = Database::open(config).await?;
+        // Commits are serial in the database, so a second writer would only make batches smaller.
+        let writes = Batcher::start(database.clone(), 1);
+        let leases = Leases::new(config.lease, writes.clone())?;
+        let maintenance = [
+            spawn_local(Rc::clone(&leases).keep_renewing(database.clone())),
+            spawn_local(prune::keep_pruning(database.clone(), response_ttl)),
+        ];
+        let loads = Batcher::start(database.clone(), CONCURRENT_LOADS);
+        Ok(Self { database, loads, writes, leases, _maintenance: maintenance.map(AbortOnDropHandle::new) })
+    }
+
+    /// Polls until the command's lock is free. The caller bounds the wait.
+    pub(crate) async fn lock_and_load(
+        &self,
+        command: &Rc<Command>,
+        known_version: i64,
+    ) -> Result<(Loaded, Option<Rc<Lease>>), Error> {
+        let lease = command.lock.as_deref().map(|key| self.leases.register(key));
+        let mut interval = MIN_LOCK_POLL_INTERVAL;
+        loop {
+            let request = LoadRequest { command: Rc::clone(command), known_version, lease: lease.clone() };
+            if let Some(loaded) = self.loads.submit(request).await? {
+                return Ok((loaded, lease));
+            }
+            tokio::time::sleep(interval).await;
+            interval = (interval * 2).min(MAX_LOCK_POLL_INTERVAL);
+        }
+    }
+
+    pub(crate) async fn append(&self, append: Append, lease: Option<Rc<Lease>>) -> Result<i64, Error> {
+        let write = Write::commit(append, lease.as_ref().map(|lease| lease.id().clone()))?;
+        let sequence = self.writes.submit(write).await?;
+        if let Some(lease) = lease {
+            lease.mark_released();
+        }
+        Ok(sequence)
+    }
+
+    pub(crate) async fn fetch(
+        &self,
+        filter: &ContextFilter,
+        after: i64,
+        limit: usize,
+    ) -> Result<Vec<StoredEvent>, Error> {
+        self.database.query(async |client| fetch::events(client, filter, after, limit).await).await
+    }
+
+    pub(crate) async fn last_sequence(&self) -> Result<i64, Error> {
+        self.database.query(fetch::last_sequence).await
+    }
+
+    pub(crate) async fn close(&self) {
+        // Writes run in order, so an empty one waits for the pending releases. Leases that remain expire.
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.writes.submit(Write::default())).await;
+        self.database.close();
+    }
+}

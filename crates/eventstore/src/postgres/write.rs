@@ -1,0 +1,79 @@
+//! Commits and lease releases, batched into calls of the write function in `schema.sql`.
+
+use deadpool_postgres::Client;
+use tokio_postgres::types::ToSql;
+use uuid::Uuid;
+
+use super::batch::{Request, column};
+use super::json;
+use crate::Error;
+use crate::backend::Append;
+
+const WRITE: &str = "SELECT plerion__write_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)";
+const LEASE_LOST: i64 = -1;
+const CONFLICT: i64 = -2;
+
+/// One acquisition of a lock. A commit is fenced unless the key's row still holds this token.
+#[derive(Clone)]
+pub(super) struct LeaseId {
+    pub(super) key: String,
+    pub(super) token: Uuid,
+}
+
+#[derive(Default)]
+pub(super) struct Write {
+    lease: Option<LeaseId>,
+    append: Option<Append>,
+    message_json: Option<String>,
+    snapshot_json: Option<String>,
+}
+
+impl Write {
+    pub(super) fn commit(append: Append, lease: Option<LeaseId>) -> Result<Self, Error> {
+        Ok(Self {
+            lease,
+            message_json: Some(json::format(&append.commit.event.message)?),
+            snapshot_json: append.commit.snapshot.as_ref().map(json::format).transpose()?,
+            append: Some(append),
+        })
+    }
+
+    pub(super) fn release(lease: LeaseId) -> Self {
+        Self { lease: Some(lease), ..Self::default() }
+    }
+}
+
+impl Request for Write {
+    /// The event's sequence number.
+    type Output = i64;
+
+    fn bytes(&self) -> usize {
+        self.message_json.iter().chain(&self.snapshot_json).map(String::len).sum()
+    }
+
+    async fn execute(client: &Client, batch: &[Self]) -> Result<Vec<Result<i64, Error>>, Error> {
+        let appends = column(batch, |write| write.append.as_ref());
+        let parameters: [&(dyn ToSql + Sync); 12] = [
+            &column(batch, |write| Some(&write.lease.as_ref()?.key)),
+            &column(batch, |write| Some(write.lease.as_ref()?.token)),
+            &column(&appends, |&append| Some(append?.command.request_id)),
+            &column(&appends, |&append| Some(&append?.command.name)),
+            &column(&appends, |&append| append?.command.aggregate_id.as_ref()),
+            &column(&appends, |&append| append?.command.stream().and(Some(append?.expected_version))),
+            &column(&appends, |&append| Some(&append?.commit.event.name)),
+            &column(&appends, |&append| Some(&append?.commit.event.context)),
+            &column(batch, |write| write.message_json.as_ref()),
+            &column(batch, |write| write.snapshot_json.as_ref()),
+            &column(&appends, |&append| Some(append?.commit.deletes_aggregate)),
+            &column(&appends, |&append| Some(&append?.commit.response[..])),
+        ];
+        // The row arrives before the commit; `query_one` returns only after the server has reported that too.
+        let row = client.query_one(&client.prepare_cached(WRITE).await?, &parameters).await?;
+        let results = row.try_get::<_, Vec<i64>>(0)?.into_iter().map(|outcome| match outcome {
+            LEASE_LOST => Err(Error::LockLost),
+            CONFLICT => Err(Error::Conflict),
+            sequence => Ok(sequence),
+        });
+        Ok(results.collect())
+    }
+}

@@ -1,0 +1,204 @@
+//! The backend-independent part of the store: validation, in-process locks and the history cache.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::backend::{Append, Loaded};
+use crate::cache::HistoryCache;
+use crate::embedded::Embedded;
+use crate::locks::{Guard, Key, Locks};
+use crate::postgres::{Lease, Postgres};
+use crate::{Command, Commit, ContextFilter, EmbeddedConfig, Error, History, Load, PostgresConfig, StoredEvent};
+
+const MAX_FETCH_EVENTS: usize = 10_000;
+
+/// The storage for events.
+#[derive(Clone)]
+pub enum Backend {
+    /// The broker's ledgers.
+    Embedded(EmbeddedConfig),
+    /// Evento's tables in a PostgreSQL database.
+    Postgres(PostgresConfig),
+}
+
+/// Event store settings.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Config {
+    /// The storage for events.
+    pub backend: Backend,
+    /// The minimum time for which a retried command receives its stored response.
+    pub response_ttl: Duration,
+    /// The memory budget for aggregate histories, in bytes.
+    pub cache_bytes: usize,
+}
+
+impl Config {
+    /// Returns the default settings for a backend.
+    pub fn new(backend: Backend) -> Self {
+        Self { backend, response_ttl: Duration::from_secs(300), cache_bytes: 32 << 20 }
+    }
+}
+
+/// An open event store.
+pub struct EventStore {
+    driver: Driver,
+    locks: Rc<Locks>,
+    cache: RefCell<HistoryCache>,
+}
+
+enum Driver {
+    Embedded(Rc<Embedded>),
+    Postgres(Postgres),
+}
+
+/// The result of beginning a command.
+pub enum Begin<'a> {
+    /// An earlier attempt stored the event, with this response.
+    Completed(Bytes),
+    /// The command may run.
+    Started(Transaction<'a>),
+}
+
+/// A command that holds its locks. Dropping it stores nothing and releases them.
+pub struct Transaction<'a> {
+    store: &'a EventStore,
+    command: Rc<Command>,
+    history: Rc<History>,
+    lease: Option<Rc<Lease>>,
+    guards: Vec<Guard>,
+}
+
+impl EventStore {
+    /// Opens the store. An embedded store that does not exist yet is created on first use.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] for bad settings, [`Error::Unavailable`] or [`Error::Corrupt`].
+    pub async fn open(config: Config) -> Result<Self, Error> {
+        let driver = match config.backend {
+            Backend::Embedded(embedded) => Driver::Embedded(Embedded::open(embedded, config.response_ttl).await?),
+            Backend::Postgres(postgres) => Driver::Postgres(Postgres::open(&postgres, config.response_ttl).await?),
+        };
+        Ok(Self { driver, locks: Rc::default(), cache: RefCell::new(HistoryCache::new(config.cache_bytes)) })
+    }
+
+    /// Takes the command's lock, checks whether it has run before, and loads its aggregate.
+    ///
+    /// # Errors
+    /// [`Error::Timeout`] after `timeout`, [`Error::Invalid`], or the backend's error. No lock is held then.
+    pub async fn begin(&self, command: Command, timeout: Duration) -> Result<Begin<'_>, Error> {
+        command.validate()?;
+        let command = Rc::new(command);
+        tokio::time::timeout(timeout, self.lock_and_load(&command)).await.unwrap_or_else(|_| {
+            let subject = command.lock.as_deref().or_else(|| command.stream()).unwrap_or(&command.name);
+            Err(Error::Timeout(subject.to_owned()))
+        })
+    }
+
+    /// Returns the matching events after sequence number `after`, in order: at most `limit` or 10,000, and about 16 MiB.
+    ///
+    /// # Errors
+    /// [`Error::Unavailable`] or [`Error::Corrupt`]. An unreadable event is never skipped.
+    pub async fn fetch(&self, filter: &ContextFilter, after: i64, limit: usize) -> Result<Vec<StoredEvent>, Error> {
+        let limit = limit.min(MAX_FETCH_EVENTS);
+        match &self.driver {
+            Driver::Embedded(embedded) => embedded.engine().await?.fetch(filter, after, limit).await,
+            Driver::Postgres(postgres) => postgres.fetch(filter, after, limit).await,
+        }
+    }
+
+    /// Returns the sequence number of the last event, or 0.
+    ///
+    /// # Errors
+    /// [`Error::Unavailable`] or [`Error::Corrupt`].
+    pub async fn last_sequence(&self) -> Result<i64, Error> {
+        match &self.driver {
+            Driver::Embedded(embedded) => Ok(embedded.engine().await?.last_sequence()),
+            Driver::Postgres(postgres) => postgres.last_sequence().await,
+        }
+    }
+
+    /// Returns the number of in-process locks that are held or awaited.
+    pub fn locks_in_use(&self) -> usize {
+        self.locks.len()
+    }
+
+    /// Finishes pending writes and closes the store. Skipping this loses nothing that was committed.
+    pub async fn close(&self) {
+        match &self.driver {
+            Driver::Embedded(embedded) => embedded.close().await,
+            Driver::Postgres(postgres) => postgres.close().await,
+        }
+    }
+
+    async fn lock_and_load(&self, command: &Rc<Command>) -> Result<Begin<'_>, Error> {
+        let guards = self.lock(command).await;
+        let cached = command.stream().and_then(|id| self.cache.borrow_mut().remove(id));
+        let mut history = cached.filter(|_| command.load == Load::Latest).unwrap_or_default();
+        let (loaded, lease) = match &self.driver {
+            Driver::Embedded(embedded) => (embedded.engine().await?.load(command, history.version).await?, None),
+            Driver::Postgres(postgres) => postgres.lock_and_load(command, history.version).await?,
+        };
+        match loaded {
+            Loaded::Completed { command_name, response } if command_name == command.name => {
+                return Ok(Begin::Completed(response));
+            }
+            Loaded::Completed { command_name, .. } => {
+                return Err(Error::Invalid(format!("request id {} was used for {command_name}", command.request_id)));
+            }
+            // The database was restored to an earlier state. The stale cache entry is gone, so a retry succeeds.
+            Loaded::History(newer) if newer.version < history.version => return Err(Error::Conflict),
+            Loaded::History(newer) => Rc::make_mut(&mut history).extend(newer),
+        }
+        if let Some(id) = command.stream().filter(|_| command.load != Load::AllEvents) {
+            self.cache.borrow_mut().insert(id, Rc::clone(&history));
+        }
+        Ok(Begin::Started(Transaction { store: self, command: Rc::clone(command), history, lease, guards }))
+    }
+
+    /// Takes the requested lock, then one that serializes the commands of an aggregate whichever lock they requested.
+    /// Without an aggregate, the second lock serializes the attempts of the request.
+    async fn lock(&self, command: &Command) -> Vec<Guard> {
+        let implicit = command.stream().map_or(Key::Request(command.request_id), |id| Key::Aggregate(id.to_owned()));
+        let mut guards = Vec::with_capacity(2);
+        for key in command.lock.clone().map(Key::Resource).into_iter().chain([implicit]) {
+            guards.push(self.locks.acquire(key).await);
+        }
+        guards
+    }
+}
+
+impl Transaction<'_> {
+    /// Returns the aggregate's history, which is empty for [`Load::Nothing`].
+    pub fn history(&self) -> &History {
+        &self.history
+    }
+
+    /// Stores the commit durably, releases the locks, and returns the event's sequence number.
+    ///
+    /// # Errors
+    /// [`Error::LockLost`], [`Error::Conflict`] or [`Error::Invalid`] if nothing was stored; [`Error::Unavailable`] if
+    /// that is unknown.
+    pub async fn commit(self, commit: Commit) -> Result<i64, Error> {
+        let Self { store, command, history, lease, guards } = self;
+        commit.event.validate()?;
+        if command.stream().is_none() && (commit.snapshot.is_some() || commit.deletes_aggregate) {
+            return Err(Error::Invalid("only an aggregate command can snapshot or delete an aggregate".to_owned()));
+        }
+        let expected_version = history.version;
+        // Leaves the cache as the only owner, so that it extends the history in place.
+        drop(history);
+        let append = Append { command: Rc::clone(&command), expected_version, commit: commit.clone(), _guards: guards };
+        let sequence = match &store.driver {
+            Driver::Embedded(embedded) => embedded.engine().await?.append(append).await?,
+            Driver::Postgres(postgres) => postgres.append(append, lease).await?,
+        };
+        if let Some(id) = command.stream() {
+            store.cache.borrow_mut().advance(id, expected_version, sequence, &commit);
+        }
+        Ok(sequence)
+    }
+}

@@ -1,0 +1,10 @@
+//! The event store on both backends. `tests/engines/run` runs the tests that need PostgreSQL.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+mod contract;
+mod disk;
+mod embedded;
+mod postgres;
+mod server;
+mod support;

@@ -1,0 +1,237 @@
+//! Several servers on one database, database faults, and databases written by Evento.
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use futures::future::join_all;
+use plerion_evento_wire::typed::{DomainEventMessage, Typed};
+use plerion_eventstore::{Backend, Command, Commit, Config, Error, EventStore, Load, PostgresConfig};
+use tokio_postgres::{NoTls, SimpleQueryMessage};
+use uuid::Uuid;
+
+use crate::server::Server;
+use crate::support::*;
+
+static SHARED: LazyLock<Server> = LazyLock::new(Server::start);
+
+/// An empty schema on the shared server.
+pub(crate) struct Schema(PostgresConfig);
+
+impl Schema {
+    pub(crate) fn new() -> Self {
+        let name = format!("test_{}", Uuid::new_v4().simple());
+        let options = format!("-csearch_path%3D{name}%20-ctimezone%3DAsia/Tokyo");
+        let mut schema = Self(PostgresConfig::new(format!("{}?options={options}", SHARED.config.url)));
+        // Longer than any test, so that a lease which is not released shows.
+        schema.0.lease = Duration::from_secs(600);
+        block_on(schema.sql(&format!("CREATE SCHEMA {name}")));
+        schema
+    }
+
+    pub(crate) fn config(&self) -> Config {
+        Config::new(Backend::Postgres(self.0.clone()))
+    }
+
+    fn with_short_lease(&self) -> Config {
+        let mut config = self.0.clone();
+        config.lease = Duration::from_millis(300);
+        Self(config).config()
+    }
+
+    /// Returns the first column of each row.
+    async fn sql(&self, statements: &str) -> Vec<String> {
+        let (client, connection) = tokio_postgres::connect(&self.0.url, NoTls).await.unwrap();
+        tokio::spawn(connection);
+        let first_column = |message| match message {
+            SimpleQueryMessage::Row(row) => row.get(0).map(str::to_owned),
+            _ => None,
+        };
+        client.simple_query(statements).await.unwrap().into_iter().filter_map(first_column).collect()
+    }
+
+    async fn wait_until(&self, condition: &str) {
+        while self.sql(condition).await != ["t"] {
+            tokio::time::sleep(BRIEFLY).await;
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: tests/engines/run"]
+fn servers_share_locks_responses_and_one_order() {
+    let schema = Schema::new();
+    let commands: Vec<_> = (0..200).map(|n| command(&format!("a{}", n % 16))).collect();
+    std::thread::scope(|scope| {
+        // The shares overlap, so some commands reach two servers.
+        for share in [&commands[..100], &commands[50..150], &commands[100..]] {
+            scope.spawn(|| {
+                with_store(schema.config(), async |store| {
+                    join_all(share.iter().map(async |command| count(store, command).await.unwrap())).await;
+                    store.close().await;
+                });
+            });
+        }
+        with_store(schema.config(), async |store| {
+            assert_eq!(follow(store, 200).await, assert_counted(store, 200).await)
+        });
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: tests/engines/run"]
+fn holder_stopped_past_its_lease_is_fenced() {
+    let schema = Schema::new();
+    with_store(schema.with_short_lease(), async |stopped| {
+        let stale = begin(stopped, command("a")).await;
+        // Joining the other server's thread stops this one with its connections open. The other server writes another
+        // aggregate, so only the lease can reject the stale commit.
+        let same_lock = Command { lock: Some("a".into()), ..command("b") };
+        std::thread::scope(|scope| {
+            scope.spawn(|| with_store(schema.config(), async |other| count(other, &same_lock).await.unwrap()));
+        });
+        assert_eq!(stale.commit(commit(0)).await, Err(Error::LockLost));
+        assert_counted(stopped, 1).await;
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: tests/engines/run"]
+fn waiters_for_another_servers_locks_do_not_block_other_keys() {
+    let schema = Schema::new();
+    with_store(schema.config(), async |holder| {
+        let other = EventStore::open(schema.config()).await.unwrap();
+        // More than there are connections.
+        let keys = || (0..30).map(|n| command(&format!("held{n}")));
+        let held = join_all(keys().map(|command| begin(holder, command))).await;
+        let waiters = join_all(keys().map(async |command| count(&other, &command).await.unwrap()));
+        tokio::join!(waiters, async {
+            for _ in 0..20 {
+                count(&other, &command("free")).await.unwrap();
+            }
+            assert_counted(holder, 20).await;
+            drop(held);
+        });
+        assert_counted(holder, 50).await;
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: tests/engines/run"]
+fn lease_is_renewed_until_its_holder_is_killed() {
+    let schema = Schema::new();
+    with_store(schema.with_short_lease(), async |killed| {
+        std::mem::forget(begin(killed, command("a")).await);
+        let expiry = &schema.sql("SELECT expires_at FROM plerion__leases").await[0];
+        schema.wait_until(&format!("SELECT now() BETWEEN '{expiry}' AND expires_at FROM plerion__leases")).await;
+    });
+    with_store(schema.config(), async |store| assert_eq!(count(store, &command("a")).await, Ok(commit(0).response)));
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: tests/engines/run"]
+fn stale_version_is_rejected_without_a_lock() {
+    let schema = Schema::new();
+    with_store(schema.config(), async |store| {
+        let stale = begin(store, Command { lock: None, ..command("a") }).await;
+        count(&EventStore::open(schema.config()).await.unwrap(), &command("a")).await.unwrap();
+        assert_eq!(stale.commit(commit(0)).await, Err(Error::Conflict));
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: tests/engines/run"]
+fn database_crash_under_load_loses_and_doubles_nothing() {
+    let mut server = Server::start();
+    with_store(Schema(server.config.clone()).config(), async |store| {
+        let held = begin(store, command("held")).await;
+        let crashes = tokio::task::spawn_blocking(move || {
+            (0..2).for_each(|_| server.crash_and_restart());
+            server
+        });
+        let worker = async |number| {
+            let mut total = 0;
+            while total == 0 || (!crashes.is_finished() && total < 1000) {
+                count_with_retries(store, &command(&format!("a{number}"))).await;
+                total += 1;
+            }
+            total
+        };
+        let total = join_all((0..8).map(worker)).await.into_iter().sum();
+        let server = crashes.await.unwrap();
+        assert!(held.commit(commit(0)).await.unwrap_err().is_retryable());
+        assert_counted(&EventStore::open(Schema(server.config.clone()).config()).await.unwrap(), total).await;
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: tests/engines/run"]
+fn rejected_row_fails_only_its_own_command() {
+    let schema = Schema::new();
+    with_store(schema.config(), async |store| {
+        schema.sql("ALTER TABLE es__events ADD CHECK (aggregate_id <> 'bad')").await;
+        let results = join_all(["a", "bad", "b"].map(async |id| count(store, &command(id)).await)).await;
+        assert!(matches!(results[..], [Ok(_), Err(Error::Invalid(_)), Ok(_)]), "{results:?}");
+        assert_eq!(begin(store, command("bad")).await.history().version, 0);
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: tests/engines/run"]
+fn only_expired_responses_are_pruned() {
+    let schema = Schema::new();
+    with_store(schema.config(), async |store| {
+        count(store, &command("a")).await.unwrap();
+        schema.sql("UPDATE plerion__responses SET stored_at = now() - interval '6 minutes'").await;
+        count(store, &command("a")).await.unwrap();
+        let _pruning_at_start = EventStore::open(schema.config()).await.unwrap();
+        schema.wait_until("SELECT count(*) = 1 FROM plerion__responses").await;
+        assert_counted(store, 2).await;
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: tests/engines/run"]
+fn existing_evento_database_opens_with_its_events() {
+    const LAST: i64 = 1_174_109_840_998_400_003;
+    let schema = Schema::new();
+    block_on(schema.sql(include_str!("../fixtures/evento.sql")));
+    with_store(schema.config(), async |store| {
+        let events = fetch(store, "default", 0, 10).await;
+        assert_eq!((events.len(), events[2].sequence, events[2].created_at_ms), (3, LAST, 1_700_000_000_123));
+        let stored = DomainEventMessage::decode(&events[2].event.message).unwrap();
+        assert_eq!(stored.serialized_payload.name(), Some("OrderPlaced"));
+
+        let transaction = begin(store, command("order-1")).await;
+        let history = transaction.history().clone();
+        assert_eq!((history.version, history.events.len(), history.snapshot.is_some()), (LAST, 1, true));
+        let again = Commit { event: events[2].event.clone(), deletes_aggregate: true, ..commit(0) };
+        assert_eq!(transaction.commit(again).await, Ok(LAST + 1));
+        let checks = "
+            SELECT count(DISTINCT event_message) = 1 AND count(deleted_at) = 4 FROM es__events;
+            SELECT abs(extract(epoch FROM max(created_at)) - extract(epoch FROM now())) < 600 FROM es__events;
+            SELECT count(*) = 4 FROM pg_index WHERE indrelid = 'es__events'::regclass";
+        EventStore::open(schema.config()).await.unwrap();
+        assert_eq!(schema.sql(checks).await, ["t"; 3]);
+
+        schema.sql("UPDATE es__events SET event_message = 'not JSON'").await;
+        let uncached = Command { load: Load::Uncached, ..command("order-1") };
+        assert!(matches!(count(store, &uncached).await, Err(Error::Corrupt(_))));
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: tests/engines/run"]
+fn bad_connection_settings_are_reported_without_the_password() {
+    let assert_rejected = |expected: &str, change: fn(&mut PostgresConfig)| {
+        let mut config = SHARED.config.clone();
+        change(&mut config);
+        let error = block_on(EventStore::open(Schema(config).config())).err().unwrap().to_string();
+        assert!(error.contains(expected) && !error.contains("secret"), "{error}");
+    };
+    assert_rejected("password authentication failed", |config| config.password = Some("wrong secret".into()));
+    assert_rejected("must start with", |config| config.url = config.url.replace("postgresql:", "jdbc:mysql:"));
+    assert_rejected("unknown option", |config| config.url = format!("jdbc:{}?socketTimeout=30", config.url));
+    assert_rejected("certificate", |config| {
+        config.url = format!("{}?hostaddr=127.0.0.1", config.url.replace("127.0.0.1", "localhost"));
+    });
+}
