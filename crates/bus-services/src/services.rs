@@ -1,0 +1,97 @@
+//! Starts the services and attaches them to a bus.
+
+use std::sync::Arc;
+
+use futures::future::LocalBoxFuture;
+use parking_lot::Mutex;
+use plerion_bus::{Facade, LocalHandler, LocalRequest, Responder};
+use plerion_clock::SharedClock;
+use plerion_evento_wire::names::payload;
+use plerion_eventstore::Backend;
+use tokio::sync::watch;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::catalogue::Catalogue;
+use crate::routes::{self, Api};
+use crate::worker::{Context, Spawner, Worker};
+use crate::{Config, MeterFamily, StartError, commands, listener, queries};
+
+/// The running services. Dropping them without [`stop`](Self::stop) is like a crash: it loses no stored event.
+pub struct Services {
+    api: Arc<Api>,
+    worker: Worker,
+    _listener: AbortOnDropHandle<()>,
+}
+
+/// A handle to the consumer meters that connected services report.
+#[derive(Clone)]
+pub struct ConsumerMeters(Arc<Mutex<Catalogue>>);
+
+impl ConsumerMeters {
+    /// Returns the current values of the meters that have any.
+    pub fn collect(&self) -> Vec<MeterFamily> {
+        self.0.lock().meters()
+    }
+}
+
+impl Services {
+    /// Opens the event store and attaches to `bus`. Call it before the bus accepts connections.
+    ///
+    /// # Errors
+    /// [`StartError`]; the bus is unchanged then.
+    pub async fn start(bus: Facade, config: Config, clock: SharedClock) -> Result<Self, StartError> {
+        let store_kind = match config.store.backend {
+            Backend::Embedded(_) => "embedded",
+            Backend::Postgres(_) => "postgresql",
+        };
+        let worker = Worker::start(bus.clone(), config, Arc::clone(&clock)).await?;
+        let spawner = worker.spawner.clone();
+        bus.intercept_commands(
+            handler(&spawner, commands::aggregate::handle),
+            handler(&spawner, commands::service::handle),
+        );
+        bus.register_local_handler(payload::EVENT_FETCH, handler(&spawner, queries::handle_fetch));
+        bus.register_local_handler(payload::LAST_SEQUENCE, handler(&spawner, queries::handle_last_sequence));
+
+        let (catalogue, (view_changed, view_changes)) = (Arc::default(), watch::channel(()));
+        let listener = tokio::spawn(listener::run(bus.subscribe(), bus.clone(), Arc::clone(&catalogue), view_changed));
+        let api = Arc::new(Api { bus, clock, spawner, store_kind, catalogue, view_changes });
+        Ok(Self { api, worker, _listener: AbortOnDropHandle::new(listener) })
+    }
+
+    /// Returns the routes to nest at `/admin/v2/bus`. They do no authorization of their own.
+    pub fn router(&self) -> axum::Router {
+        routes::router(Arc::clone(&self.api))
+    }
+
+    /// Returns a handle to the consumer meters.
+    pub fn consumer_meters(&self) -> ConsumerMeters {
+        ConsumerMeters(Arc::clone(&self.api.catalogue))
+    }
+
+    /// Closes the event store. Call it after the bus has drained.
+    pub async fn stop(self) {
+        let _ = self.worker.spawner.run(async |context| context.store.close().await).await;
+    }
+}
+
+/// Passes the bus's requests to `handle` on the event store's thread.
+struct OnWorker<F> {
+    spawner: Spawner,
+    handle: F,
+}
+
+fn handler<F>(spawner: &Spawner, handle: F) -> Arc<dyn LocalHandler>
+where
+    OnWorker<F>: LocalHandler,
+{
+    Arc::new(OnWorker { spawner: spawner.clone(), handle })
+}
+
+impl<F: AsyncFnOnce(&Context, LocalRequest, Responder) + Copy + Send + Sync + 'static> LocalHandler for OnWorker<F> {
+    fn handle(self: Arc<Self>, request: LocalRequest, responder: Responder) -> LocalBoxFuture<'static, ()> {
+        let handle = self.handle;
+        self.spawner.spawn(async move |context| handle(context, request, responder).await);
+        Box::pin(async {})
+    }
+}

@@ -1,0 +1,101 @@
+//! The thread that owns the event store and runs the tasks that use it.
+
+use std::rc::Rc;
+use std::thread::JoinHandle;
+
+use plerion_bus::Facade;
+use plerion_clock::SharedClock;
+use plerion_eventstore::EventStore;
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::task::{LocalSet, spawn_local};
+
+use crate::Config;
+
+/// The reason the bus services failed to start.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum StartError {
+    /// The operating system refused a resource.
+    #[error("failed to start the event store thread: {0}")]
+    Thread(#[from] std::io::Error),
+    /// The event store is misconfigured, unreachable or corrupt.
+    #[error("failed to open the event store: {0}")]
+    Store(#[from] plerion_eventstore::Error),
+}
+
+/// The state that the thread's tasks share.
+pub(crate) struct Context {
+    pub(crate) store: EventStore,
+    pub(crate) bus: Facade,
+    pub(crate) config: Config,
+    pub(crate) fetch_permits: Semaphore,
+    clock: SharedClock,
+}
+
+impl Context {
+    pub(crate) fn now_ms(&self) -> i64 {
+        self.clock.wall_ms().cast_signed()
+    }
+}
+
+type Job = Box<dyn FnOnce(Rc<Context>) + Send>;
+
+/// Starts tasks on the thread. The queue is unbounded because the bus limits the requests in flight.
+#[derive(Clone)]
+pub(crate) struct Spawner(mpsc::UnboundedSender<Option<Job>>);
+
+impl Spawner {
+    /// Starts a task, or drops it if the thread has stopped.
+    pub(crate) fn spawn(&self, task: impl AsyncFnOnce(&Context) + Send + 'static) {
+        let _ = self.0.send(Some(Box::new(|context| drop(spawn_local(async move { task(&context).await })))));
+    }
+
+    /// Starts a task and returns a receiver for its result.
+    pub(crate) fn run<T: Send + 'static>(
+        &self,
+        task: impl AsyncFnOnce(&Context) -> T + Send + 'static,
+    ) -> oneshot::Receiver<T> {
+        let (reply, result) = oneshot::channel();
+        self.spawn(async move |context| drop(reply.send(task(context).await)));
+        result
+    }
+}
+
+/// Dropping it cancels the thread's tasks and waits for the thread.
+pub(crate) struct Worker {
+    pub(crate) spawner: Spawner,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Worker {
+    pub(crate) async fn start(bus: Facade, config: Config, clock: SharedClock) -> Result<Self, StartError> {
+        let (jobs, mut queue) = mpsc::unbounded_channel::<Option<Job>>();
+        let (report, opened) = oneshot::channel();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let serve = async move || {
+            let store = match EventStore::open(config.store.clone()).await {
+                Ok(store) => store,
+                Err(error) => return drop(report.send(Err(error))),
+            };
+            let _ = report.send(Ok(()));
+            let fetch_permits = Semaphore::new(config.fetch_concurrency.max(1).into());
+            let context = Rc::new(Context { store, bus, config, fetch_permits, clock });
+            while let Some(Some(job)) = queue.recv().await {
+                job(Rc::clone(&context));
+            }
+        };
+        let thread = std::thread::Builder::new().name("event-store".into());
+        let thread = thread.spawn(move || LocalSet::new().block_on(&runtime, serve()))?;
+        opened.await.map_err(std::io::Error::other)??;
+        Ok(Self { spawner: Spawner(jobs), thread: Some(thread) })
+    }
+}
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        let _ = self.spawner.0.send(None);
+        if self.thread.take().is_some_and(|thread| thread.join().is_err()) {
+            tracing::error!("the event store thread panicked");
+        }
+    }
+}

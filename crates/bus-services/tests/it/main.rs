@@ -1,0 +1,15 @@
+//! The services on a real bus, driven over TCP and through the router.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+mod aggregates;
+mod catalogue;
+mod consumers;
+mod domain;
+mod faults;
+mod peer;
+#[path = "../../../eventstore/tests/it/server.rs"]
+mod postgres;
+mod queries;
+mod server;
+mod service_commands;
