@@ -21,10 +21,10 @@
 //! # Ok(()) }
 //! ```
 
-/// Logs an event under a stable name, as `event=name` followed by its fields.
+/// Logs an event under a stable name, as `event=name` followed by its fields. Every log line has a message.
 macro_rules! log_event {
     ($level:ident, $name:expr $(, $($fields:tt)+)?) => {
-        tracing::$level!(event = %$name $(, $($fields)+)?)
+        tracing::$level!(message = $name.replace('_', " "), event = %$name $(, $($fields)+)?)
     };
 }
 

@@ -119,7 +119,7 @@ impl Server {
         for event in events {
             let (name, fields) = event.split_once(' ').unwrap_or((event, ""));
             let matches = |line: &str| {
-                format!("{line} ").contains(&format!(": event={name} "))
+                format!("{line} ").contains(&format!(" event={name} "))
                     && fields.split_whitespace().all(|field| line.contains(&format!(" {field}=")))
             };
             assert!(eventually(|| text().lines().any(matches)).await, "{event} is not in:\n{}", text());
