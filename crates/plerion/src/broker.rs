@@ -49,6 +49,7 @@ pub(crate) fn run(settings: Settings, policies: Arc<Registry>) -> Result<(), Fai
     if settings.bookkeeper.ledger_store == Some(LedgerStore::Embedded) {
         return Err(Failure::LedgersNotShared);
     }
+    crate::bus::reject_in_cluster(&settings)?;
     crate::server::runtime()?.block_on(serve(settings, policies))
 }
 
@@ -67,6 +68,7 @@ async fn serve(settings: Settings, policies: Arc<Registry>) -> Result<(), Failur
         clock,
         metadata: metadata.store,
         ledgers: Arc::new(move || ledgers.shard()),
+        bus_ledgers: None,
         role: Role::Member,
         policies,
         figures: vec![figures],

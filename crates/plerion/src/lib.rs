@@ -6,6 +6,7 @@
 mod admin;
 mod arguments;
 mod broker;
+mod bus;
 mod client;
 mod configuration;
 mod data_directory;

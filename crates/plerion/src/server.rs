@@ -4,8 +4,10 @@ use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::{OptionFuture, join};
 use plerion_admin::{Extensions, Listeners, Options, Ready, Source};
 use plerion_broker::{AllowAll, Broker, ByGrants, Parts, Role, StoreFactory};
+use plerion_bus::Storage;
 use plerion_clock::SharedClock;
 use plerion_config::{LiveSettings, Scheme, Settings};
 use plerion_metadata::SharedMetadataStore;
@@ -13,6 +15,7 @@ use plerion_placement::Registry;
 use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::bus::RunningBus;
 use crate::failure::Failure;
 use crate::shutdown::Shutdown;
 
@@ -25,6 +28,8 @@ pub(crate) struct Server {
     pub(crate) clock: SharedClock,
     pub(crate) metadata: SharedMetadataStore,
     pub(crate) ledgers: StoreFactory,
+    /// The ledgers of the bus, if this broker hosts it.
+    pub(crate) bus_ledgers: Option<StoreFactory>,
     /// How often an entry is stored.
     pub(crate) copies: u32,
     pub(crate) role: Role,
@@ -36,7 +41,7 @@ pub(crate) struct Server {
 
 impl Server {
     /// Serves until `shutdown` asks for the end, then ends in order.
-    pub(crate) async fn run(self, mut shutdown: Shutdown) -> Result<(), Failure> {
+    pub(crate) async fn run(mut self, mut shutdown: Shutdown) -> Result<(), Failure> {
         let cluster = self.settings.cluster.name.clone();
         let is_alone = self.role == Role::Alone;
         let data = is_alone.then(|| self.settings.storage.data_directory.display().to_string());
@@ -51,8 +56,8 @@ impl Server {
         let parts = Parts {
             authorizer: if authorizes { Arc::new(ByGrants(Arc::clone(&settings))) } else { Arc::new(AllowAll) },
             settings,
-            clock: self.clock,
-            metadata: self.metadata,
+            clock: self.clock.clone(),
+            metadata: self.metadata.clone(),
             store: self.ledgers,
             web_port,
             web_port_tls,
@@ -66,7 +71,15 @@ impl Server {
             .then(|| AbortOnDropHandle::new(tokio::spawn(plerion_admin::follow_configuration(broker.handle()))));
         let (ready, stop) = (Ready::default(), Arc::new(Notify::new()));
         let (end_http, http_ended) = tokio::sync::oneshot::channel::<()>();
-        let extensions = Extensions::default();
+        let mut extensions = Extensions::default();
+        let mut bus = None;
+        if let Some(ledgers) = self.bus_ledgers {
+            let storage = Storage { ledgers, metadata: self.metadata, clock: self.clock, epoch: broker.epoch() };
+            bus = RunningBus::start(&broker.handle().settings().current(), storage).await?;
+        }
+        if let Some(bus) = &bus {
+            extensions = bus.expose(extensions, &mut self.figures);
+        }
         let serving = (web_port.is_some() || web_port_tls.is_some()).then(|| {
             let (ready, stop) = (ready.clone(), Arc::clone(&stop));
             let options = Options { ready, sources: self.figures, copies: self.copies, stop, ..Options::default() };
@@ -83,7 +96,7 @@ impl Server {
         ready.set(false);
         let patience = broker.handle().settings().current().network.shutdown_timeout;
         tokio::select! {
-            () = broker.stop() => {}
+            _ = join(broker.stop(), OptionFuture::from(bus.map(RunningBus::stop))) => {}
             _ = shutdown.requested() => tracing::warn!("ending at once; the next start recovers"),
             () = tokio::time::sleep(patience) => tracing::warn!("ending takes too long; the next start recovers"),
         }
@@ -145,6 +158,7 @@ mod tests {
                 clock: SystemClock::shared(),
                 metadata,
                 ledgers: stuck,
+                bus_ledgers: None,
                 copies: 1,
                 role: Role::Sole,
                 policies: Arc::default(),

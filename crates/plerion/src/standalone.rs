@@ -34,9 +34,12 @@ async fn serve(data: &DataDirectory, settings: Settings, brokers: u16, policies:
     let metadata = plerion_metadata::EmbeddedStore::open(&data.metadata().join("metadata.redb"), &options)?;
     let metadata = Arc::new(metadata);
     let alone = settings.bookkeeper.ledger_store != Some(LedgerStore::BookKeeper);
+    let mut bus_ledgers: Option<StoreFactory> = None;
     let (ledgers, figures): (StoreFactory, Arc<dyn Source>) = if alone {
         let ledgers = open_ledgers(&data.ledgers(), &settings, clock.clone())?;
         let figures = Arc::new(LedgerFigures(ledgers.clone()));
+        let store = ledgers.clone();
+        bus_ledgers = Some(Arc::new(move || store.shard_with_cache(crate::bus::LEDGER_CACHE_BYTES)));
         (Arc::new(move || ledgers.shard()), figures)
     } else {
         let whose = plerion_broker::identity(&(metadata.clone() as SharedMetadataStore)).await?;
@@ -62,6 +65,8 @@ async fn serve(data: &DataDirectory, settings: Settings, brokers: u16, policies:
             // Each has a session of its own, as it would have in a process of its own.
             metadata: if number == 0 { metadata.clone() } else { Arc::new(metadata.open_session()) },
             ledgers: ledgers.clone(),
+            // There is one bus per process, hosted by the first broker.
+            bus_ledgers: (number == 0).then(|| bus_ledgers.as_ref().unwrap_or(&ledgers).clone()),
             role,
             policies: Arc::clone(&policies),
             figures: vec![figures.clone()],

@@ -1,6 +1,7 @@
 //! The binary as those who run it meet it.
 
 mod broker;
+mod bus;
 mod config;
 mod process;
 mod silence;
