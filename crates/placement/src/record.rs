@@ -174,8 +174,16 @@ impl Record {
     /// [`RecordError`].
     pub fn balancer(&self, registry: &Registry) -> Result<Box<dyn Balancer>, RecordError> {
         let mut balancer = registry.profile(&self.profile)?.balancer();
-        balancer.restore(&decompress(&self.state)?)?;
+        self.restore(&mut *balancer)?;
         Ok(balancer)
+    }
+
+    /// Puts a balancer of the recorded policy into its state before the cycle.
+    ///
+    /// # Errors
+    /// [`RecordError`].
+    pub fn restore(&self, balancer: &mut dyn Balancer) -> Result<(), RecordError> {
+        Ok(balancer.restore(&decompress(&self.state)?)?)
     }
 
     /// Runs the cycle again. The same inputs give the same plan, verdict by verdict.

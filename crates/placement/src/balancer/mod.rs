@@ -4,12 +4,14 @@
 //! two sides: a [`Reporter`] at each broker, which decides what to report and when, and a [`Balancer`] at the leader,
 //! which takes reports in and decides. [`Registry::profile`](crate::Registry::profile) finds one by its name.
 
+mod history;
 mod measurement;
 mod modular;
 mod profile;
 mod simple;
 mod transfer;
 
+pub use history::History;
 pub use measurement::{
     BUCKETS, BrokerInfo, BundleDetail, Measurement, OwnBundle, OwnReport, Report, Reported, Reporter,
 };
@@ -22,6 +24,7 @@ use rand::RngCore;
 
 use crate::constraints::Constraints;
 use crate::explain::{Move, Plan};
+use crate::load::ResourceQuota;
 use crate::names::{BrokerId, BundleName};
 use crate::settings::Settings;
 
@@ -70,6 +73,17 @@ pub trait Balancer: Send {
     /// The next cycle is to give its verdict on this bundle even if it does nothing about it, where the policy does not do
     /// so anyway. It decides nothing else because of it.
     fn ask(&mut self, _bundle: &BundleName) {}
+
+    /// Returns what is worth keeping across a change of leader or policy.
+    fn history(&self) -> History {
+        History::default()
+    }
+
+    /// Takes in what an earlier leader or policy learnt.
+    fn restore_history(&mut self, _history: &History) {}
+
+    /// Sets or removes the resource quota of a bundle or, without one, the default quota.
+    fn set_quota(&mut self, _bundle: Option<&BundleName>, _quota: Option<ResourceQuota>) {}
 
     /// Everything the next decision depends on, as bytes that only this policy reads.
     fn snapshot(&self) -> Vec<u8>;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use rand::RngCore;
 use serde::{Deserialize, Serialize};
 
-use super::{Balancer, BrokerInfo, Manager, Measurement, Report, Reported, Reporter, SnapshotError};
+use super::{Balancer, BrokerInfo, History, Manager, Measurement, Report, Reported, Reporter, SnapshotError};
 use crate::constraints::Constraints;
 use crate::explain::{Move, Plan, Split};
-use crate::load::{LoadSummary, LocalBrokerData, report_due};
+use crate::load::{BundleData, LoadSummary, LocalBrokerData, report_due};
 use crate::modular::place::Placement;
 use crate::modular::shed::Shedder;
 use crate::modular::{ManagerState, ModularManager};
@@ -57,6 +57,8 @@ pub struct ModularBalancer {
     /// How many bundles each namespace has.
     bundle_counts: BTreeMap<String, usize>,
     owners: BTreeMap<BundleName, BrokerId>,
+    /// Restored averages, which a bundle starts from when it is first reported.
+    stored: BTreeMap<BundleName, BundleData>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -71,7 +73,7 @@ impl ModularBalancer {
     pub fn new(placement: Box<dyn Placement>, shedder: Box<dyn Shedder>) -> Self {
         let name = shedder.name();
         let manager = ModularManager::new(placement, shedder);
-        Self { name, manager, bundle_counts: BTreeMap::new(), owners: BTreeMap::new() }
+        Self { name, manager, bundle_counts: BTreeMap::new(), owners: BTreeMap::new(), stored: BTreeMap::new() }
     }
 
     fn count(&mut self, bundle: &BundleName, present: bool) {
@@ -104,18 +106,18 @@ impl Balancer for ModularBalancer {
         self.manager.broker_left(broker);
     }
 
-    fn owner(&mut self, bundle: &BundleName, owner: Option<&BrokerId>, _now: i64) {
+    fn owner(&mut self, bundle: &BundleName, owner: Option<&BrokerId>, now: i64) {
         // A bundle that is between owners still exists.
-        if let Some(owner) = owner
-            && self.owners.insert(bundle.clone(), owner.clone()).is_none()
-        {
+        let Some(owner) = owner else { return };
+        self.manager.correct_assignment(bundle, owner, now);
+        if self.owners.insert(bundle.clone(), owner.clone()).is_none() {
             self.count(bundle, true);
         }
     }
 
     fn report(&mut self, broker: &BrokerId, report: &Report, settings: &Settings, now: i64) {
         if let Report::Modular(report) = report {
-            self.manager.report(broker, (**report).clone(), |_| None, now, settings);
+            self.manager.report(broker, (**report).clone(), |bundle| self.stored.get(bundle).copied(), now, settings);
         }
     }
 
@@ -155,6 +157,17 @@ impl Balancer for ModularBalancer {
             self.owners.insert(child.clone(), owner.clone());
             self.count(child, true);
         }
+    }
+
+    fn history(&self) -> History {
+        let data = self.manager.data();
+        let brokers = data.brokers.iter().map(|(id, broker)| (id.clone(), broker.averages)).collect();
+        History { bundles: data.bundles.clone(), brokers, quotas: None }
+    }
+
+    fn restore_history(&mut self, history: &History) {
+        self.manager.adopt_longer_averages(&history.bundles);
+        self.stored.extend(history.bundles.clone());
     }
 
     fn snapshot(&self) -> Vec<u8> {

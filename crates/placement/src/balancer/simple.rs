@@ -2,10 +2,10 @@
 
 use rand::RngCore;
 
-use super::{Balancer, BrokerInfo, Manager, Measurement, Report, Reported, Reporter, SnapshotError};
+use super::{Balancer, BrokerInfo, History, Manager, Measurement, Report, Reported, Reporter, SnapshotError};
 use crate::constraints::Constraints;
 use crate::explain::{Move, Plan};
-use crate::load::LoadReport;
+use crate::load::{LoadReport, ResourceQuota};
 use crate::names::{BrokerId, BundleName};
 use crate::registry::ManagerKind;
 use crate::settings::Settings;
@@ -14,9 +14,18 @@ use crate::simple::{QuotaBook, SimpleManager, Strategy, judge_load, report_due, 
 /// How often a broker measures its host, in milliseconds (`loadBalancerHostUsageCheckIntervalMinutes`).
 const HOST_CHECK: i64 = 60_000;
 
-/// The Simple manager with its strategy (`loadBalancerPlacementStrategy`). It splits nothing.
+/// The Simple manager with its strategy (`loadBalancerPlacementStrategy`). The leader splits nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SimpleProfile(pub Strategy);
+
+impl SimpleProfile {
+    /// Creates a reporter for which a change in host usage counts every `host_check` milliseconds.
+    #[must_use]
+    pub fn reporter_with(broker: &BrokerId, info: &BrokerInfo, host_check: i64) -> Box<dyn Reporter> {
+        let (broker, info) = (broker.clone(), info.clone());
+        Box::new(SimpleReporter { broker, info, host_check, last: None, checked: None, memory: None })
+    }
+}
 
 impl Manager for SimpleProfile {
     fn class_name(&self) -> &'static str {
@@ -28,7 +37,7 @@ impl Manager for SimpleProfile {
     }
 
     fn reporter(&self, broker: &BrokerId, info: &BrokerInfo) -> Box<dyn Reporter> {
-        Box::new(SimpleReporter { broker: broker.clone(), info: info.clone(), last: None, checked: None, memory: None })
+        Self::reporter_with(broker, info, HOST_CHECK)
     }
 }
 
@@ -51,8 +60,10 @@ impl Balancer for SimpleBalancer {
         self.manager.broker_left(broker);
     }
 
-    fn owner(&mut self, _bundle: &BundleName, _owner: Option<&BrokerId>, _now: i64) {
-        // Ownership is known by reports.
+    fn owner(&mut self, bundle: &BundleName, owner: Option<&BrokerId>, _now: i64) {
+        if owner.is_some() {
+            self.manager.release_preallocation(bundle, owner);
+        }
     }
 
     fn report(&mut self, broker: &BrokerId, report: &Report, _settings: &Settings, _now: i64) {
@@ -78,11 +89,28 @@ impl Balancer for SimpleBalancer {
     fn finished(&mut self, done: &Move, succeeded: bool, now: i64) {
         if succeeded {
             self.manager.moved(&done.bundle, now);
+        } else {
+            self.manager.release_preallocation(&done.bundle, None);
         }
     }
 
-    fn split(&mut self, _parent: &BundleName, _children: &[BundleName], _now: i64) {
+    fn split(&mut self, parent: &BundleName, _children: &[BundleName], _now: i64) {
         // The next report names the parts.
+        self.manager.release_preallocation(parent, None);
+    }
+
+    fn history(&self) -> History {
+        History { quotas: Some(self.manager.quotas().clone()), ..History::default() }
+    }
+
+    fn restore_history(&mut self, history: &History) {
+        if let Some(quotas) = &history.quotas {
+            self.manager.quotas_mut().clone_from(quotas);
+        }
+    }
+
+    fn set_quota(&mut self, bundle: Option<&BundleName>, quota: Option<ResourceQuota>) {
+        self.manager.quotas_mut().set(bundle, quota);
     }
 
     fn snapshot(&self) -> Vec<u8> {
@@ -99,6 +127,7 @@ impl Balancer for SimpleBalancer {
 struct SimpleReporter {
     broker: BrokerId,
     info: BrokerInfo,
+    host_check: i64,
     last: Option<LoadReport>,
     /// When the host was last measured, in milliseconds since 1970.
     checked: Option<i64>,
@@ -111,7 +140,7 @@ impl Reporter for SimpleReporter {
         let memory = measured.host.memory.usage;
         let memory = self.memory.map_or(memory, |old| smoothed_memory(old, memory, settings));
         self.memory = Some(memory);
-        let host_checked = self.checked.is_none_or(|at| measured.at.saturating_sub(at) >= HOST_CHECK);
+        let host_checked = self.checked.is_none_or(|at| measured.at.saturating_sub(at) >= self.host_check);
         if host_checked {
             self.checked = Some(measured.at);
         }

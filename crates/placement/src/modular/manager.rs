@@ -141,6 +141,28 @@ impl ModularManager {
         self.assigned.insert(bundle.clone(), (broker.clone(), now));
     }
 
+    /// Follows a bundle that went to another broker than the one it was assigned to.
+    pub(crate) fn correct_assignment(&mut self, bundle: &BundleName, owner: &BrokerId, now: i64) {
+        if self.assigned.get(bundle).is_some_and(|(assigned, _)| assigned != owner) {
+            self.assign(bundle, owner, now);
+        }
+    }
+
+    /// Replaces long-term averages with stored ones that rest on more samples.
+    pub(crate) fn adopt_longer_averages(&mut self, stored: &BTreeMap<BundleName, BundleData>) {
+        let LoadData { brokers, bundles, .. } = &mut self.data;
+        for (bundle, known) in bundles.iter_mut() {
+            if let Some(stored) = stored.get(bundle)
+                && stored.long_term_data.num_samples > known.long_term_data.num_samples
+            {
+                known.long_term_data = stored.long_term_data;
+            }
+        }
+        for broker in brokers.values_mut() {
+            broker.averages = TimeAverageBrokerData::sum(broker.local.last_stats.keys().map(|name| bundles.get(name)));
+        }
+    }
+
     /// The bundles that are too big; see [`find_hot_bundles`]. There have to be two brokers.
     #[must_use]
     pub fn hot_bundles(&self, bundle_count: impl Fn(&str) -> Option<usize>, settings: &Settings) -> Vec<HotBundle> {

@@ -9,7 +9,7 @@ use super::{HostedBundles, QuotaBook, QuotaInput, Ranked, Ranking, Strategy, pic
 use crate::constraints::Constraints;
 use crate::explain::Plan;
 use crate::filter::{BrokerFacts, BrokerFilter, Cluster, FilterRequest, IsolationFilter, keep_least};
-use crate::load::{LoadReport, ResourceQuota};
+use crate::load::LoadReport;
 use crate::names::{BrokerId, BundleName};
 
 /// The state of the Simple manager. It changes only by what it is told.
@@ -56,6 +56,17 @@ impl SimpleManager {
     #[must_use]
     pub fn quotas(&self) -> &QuotaBook {
         &self.quotas
+    }
+
+    pub(crate) fn quotas_mut(&mut self) -> &mut QuotaBook {
+        &mut self.quotas
+    }
+
+    /// Stops expecting a bundle at any broker but `except`.
+    pub(crate) fn release_preallocation(&mut self, bundle: &BundleName, except: Option<&BrokerId>) {
+        for (_, known) in self.brokers.iter_mut().filter(|(id, _)| Some(*id) != except) {
+            known.preallocated.remove(bundle);
+        }
     }
 
     /// Sets the strategy (`/loadbalance/settings/strategy`).
@@ -179,11 +190,8 @@ impl SimpleManager {
     }
 
     fn rank(&self, known: &Known) -> Ranking {
-        let total = |bundles: &mut dyn Iterator<Item = &BundleName>| {
-            bundles.fold(ResourceQuota::ZERO, |sum, bundle| sum.plus(self.quotas.quota(bundle)))
-        };
-        let allocated = total(&mut known.report.bundle_stats.keys());
-        let preallocated = total(&mut known.preallocated.iter());
+        let allocated = self.quotas.total(known.report.bundle_stats.keys());
+        let preallocated = self.quotas.total(&known.preallocated);
         Ranking::new(known.report.system_resource_usage, self.quotas.cpu_factor, &allocated, &preallocated)
     }
 }

@@ -67,6 +67,20 @@ impl QuotaBook {
         self.bundles.get(bundle).unwrap_or(&self.default_quota)
     }
 
+    /// Returns the sum of the quotas of `bundles`.
+    pub fn total<'a>(&self, bundles: impl IntoIterator<Item = &'a BundleName>) -> ResourceQuota {
+        bundles.into_iter().fold(ResourceQuota::ZERO, |sum, bundle| sum.plus(self.quota(bundle)))
+    }
+
+    /// Sets or removes the quota of a bundle or, without one, the default quota.
+    pub fn set(&mut self, bundle: Option<&BundleName>, quota: Option<ResourceQuota>) {
+        match (bundle, quota) {
+            (Some(bundle), Some(quota)) => _ = self.bundles.insert(bundle.clone(), quota),
+            (Some(bundle), None) => _ = self.bundles.remove(bundle),
+            (None, quota) => self.default_quota = quota.unwrap_or_default(),
+        }
+    }
+
     /// Takes in a round of reports. Quotas that an operator has fixed (`dynamic` is false) stay.
     pub fn update(&mut self, input: &QuotaInput<'_>) {
         let total_rate: f64 = input.stats.values().map(BundleStats::rate).sum();
