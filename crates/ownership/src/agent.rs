@@ -404,7 +404,7 @@ impl Agent {
     }
 
     /// What is known of the brokers and what they serve, for whoever chooses among them.
-    fn cluster(&self) -> Cluster<'_> {
+    pub(crate) fn cluster(&self) -> Cluster<'_> {
         Cluster {
             view: &self.view,
             registry: &self.registry,

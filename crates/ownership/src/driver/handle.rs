@@ -7,6 +7,7 @@ use plerion_placement::{BrokerId, BundleName};
 use tokio::sync::{mpsc, oneshot};
 
 use super::moves::{CancelError, Move};
+use super::snapshot::Snapshot;
 use crate::message::MoveFailure;
 use crate::row::{Epoch, Row};
 use crate::view::{Answer, LookupError};
@@ -19,6 +20,7 @@ pub(super) enum Command {
     Split(BundleName, [BundleRange; 2]),
     Refused(BrokerId),
     Record(BundleName, oneshot::Sender<(Option<Row>, Option<Epoch>)>),
+    Snapshot(oneshot::Sender<Option<Snapshot>>),
     Drain(oneshot::Sender<()>),
     Moves(oneshot::Sender<Vec<Move>>),
     Cancel(BundleName, oneshot::Sender<Result<(), CancelError>>),
@@ -90,13 +92,25 @@ impl Handle {
         chooser: Chooser,
         patience: Duration,
     ) -> Result<BrokerId, HandleError> {
+        let owner = self.try_owner(unit, chooser, patience).await?;
+        owner.ok_or_else(|| LookupError::TimedOut { unit: unit.clone(), waited: Duration::ZERO }.into())
+    }
+
+    /// As [`Handle::owner`], but returns `None` at once if placement allows no broker for an unowned unit.
+    ///
+    /// # Errors
+    /// [`HandleError`]; a wait that times out is an error.
+    pub async fn try_owner(
+        &self,
+        unit: &BundleName,
+        chooser: Chooser,
+        timeout: Duration,
+    ) -> Result<Option<BrokerId>, HandleError> {
         let (answer, told) = oneshot::channel();
-        self.send(Command::Owner(unit.clone(), chooser, patience, answer))?;
+        self.send(Command::Owner(unit.clone(), chooser, timeout, answer))?;
         match told.await.map_err(|_| HandleError::Stopped)?? {
-            Answer::Owner(broker) => Ok(broker),
-            Answer::Unowned | Answer::Wait(_) => {
-                Err(LookupError::TimedOut { unit: unit.clone(), waited: patience }.into())
-            }
+            Answer::Owner(broker) => Ok(Some(broker)),
+            Answer::Unowned | Answer::Wait(_) => Ok(None),
         }
     }
 

@@ -6,8 +6,10 @@ mod handle;
 mod hosting;
 mod moves;
 mod runner;
+mod snapshot;
 
 pub use figures::Figures;
 pub use handle::{Chooser, Handle, HandleError};
 pub use moves::{CancelError, Move};
 pub use runner::{LinkEvent, Links, Parts, start};
+pub use snapshot::{Member, Snapshot};

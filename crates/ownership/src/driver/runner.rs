@@ -18,6 +18,7 @@ use super::figures::{Figures, Steps};
 use super::handle::{Chooser, Command, Handle};
 use super::hosting::Hosting;
 use super::moves::{CancelError, Move};
+use super::snapshot::Snapshot;
 use crate::action::{Action, Step, To};
 use crate::agent::{Agent, Input};
 use crate::host::BundleHost;
@@ -280,7 +281,7 @@ impl<H: BundleHost, L: Links> Runner<H, L> {
                     Ok(Answer::Wait(id)) => {
                         self.waits.insert(id, answer);
                     }
-                    Ok(Answer::Unowned) => {
+                    Ok(Answer::Unowned) if !self.agent.cluster().refuses(&unit) => {
                         let id = self.agent.view().wait_for_owner(&unit, now, patience);
                         self.waits.insert(id, answer);
                         self.choosers.insert(unit.clone(), chooser);
@@ -331,6 +332,9 @@ impl<H: BundleHost, L: Links> Runner<H, L> {
                     Some(_) => Err(CancelError::TooLate),
                 };
                 let _ = answer.send(outcome);
+            }
+            Command::Snapshot(answer) => {
+                let _ = answer.send(Snapshot::of(&self.agent.cluster()));
             }
             Command::Drain(answer) => {
                 self.draining.push(answer);

@@ -19,6 +19,9 @@ use crate::view::ChannelView;
 pub trait Placement {
     /// The broker for `unit`, one of `candidates`, which are never empty. The view tells who has how much already.
     fn choose(&self, unit: &BundleName, candidates: &[&BrokerId], view: &ChannelView) -> BrokerId;
+
+    /// Removes the candidates that must not own `unit`, before [`Placement::choose`]. If none is left, it stays unowned.
+    fn retain_eligible(&self, _unit: &BundleName, _candidates: &mut Vec<&BrokerId>, _view: &ChannelView) {}
 }
 
 /// A request to write `Owned` over a record in flight.
@@ -59,6 +62,28 @@ pub struct Cluster<'a> {
     pub settings: &'a Settings,
     /// Who chooses.
     pub placement: &'a dyn Placement,
+}
+
+impl Cluster<'_> {
+    pub(crate) fn takes_bundles(&self, broker: &str) -> bool {
+        self.registry.takes_bundles(broker) && !self.health.is_gone(broker, self.registry)
+    }
+
+    /// Whether there are brokers that take bundles, but placement allows none of them for `unit`.
+    pub(crate) fn refuses(&self, unit: &BundleName) -> bool {
+        self.eligible(unit).is_some_and(|eligible| eligible.is_empty())
+    }
+
+    /// Returns the brokers that may own `unit`; `None` if no broker takes bundles.
+    fn eligible(&self, unit: &BundleName) -> Option<Vec<&BrokerId>> {
+        let brokers = self.registry.iter().map(|(broker, _)| broker);
+        let mut candidates: Vec<&BrokerId> = brokers.filter(|broker| self.takes_bundles(broker)).collect();
+        if candidates.is_empty() {
+            return None;
+        }
+        self.placement.retain_eligible(unit, &mut candidates, self.view);
+        Some(candidates)
+    }
 }
 
 impl Leader {
@@ -108,6 +133,8 @@ impl Leader {
                 continue;
             }
             match self.repair(unit, row, age, cluster) {
+                // A split that has begun must be completed, so it waits for a broker that may do that.
+                Some(Repair::Override { .. }) if row.record.state == Splitting && cluster.refuses(unit) => {}
                 Some(Repair::Override { prefer }) => {
                     let selected = select(unit, prefer, cluster);
                     let record = override_orphan(&row.record, selected.as_deref(), false, now.wall_ms);
@@ -174,10 +201,14 @@ impl Leader {
             return;
         }
         debug_assert_eq!(row.record.state, Owned, "only an owner is drained");
-        let Some(to) = select(unit, None, cluster) else { return };
-        let within = cluster.settings.drain_within;
+        let (version, within) = (row.record.version_id, cluster.settings.drain_within);
+        let message = match select(unit, None, cluster) {
+            Some(to) => Message::Move { version, to, within },
+            // The broker must be able to leave even if no other may have the unit.
+            None if cluster.refuses(unit) => Message::Unload { version },
+            None => return,
+        };
         self.moving.insert(unit.clone(), now.monotonic + within);
-        let message = Message::Move { version: row.record.version_id, to, within };
         actions.push(Action::Send { to: To::Broker(from), unit: unit.clone(), message });
     }
 }
@@ -193,14 +224,11 @@ fn is_leaving(unit: &BundleName, cluster: &Cluster<'_>) -> bool {
 
 /// The preferred broker if it can take the unit, else one that can.
 pub(crate) fn select(unit: &BundleName, prefer: Option<BrokerId>, cluster: &Cluster<'_>) -> Option<BrokerId> {
-    let can =
-        |broker: &str| cluster.registry.takes_bundles(broker) && !cluster.health.is_gone(broker, cluster.registry);
     if let Some(prefer) = prefer
-        && can(&prefer)
+        && cluster.takes_bundles(&prefer)
     {
         return Some(prefer);
     }
-    let candidates: Vec<&BrokerId> =
-        cluster.registry.iter().map(|(broker, _)| broker).filter(|broker| can(broker)).collect();
+    let candidates = cluster.eligible(unit)?;
     (!candidates.is_empty()).then(|| cluster.placement.choose(unit, &candidates, cluster.view))
 }
