@@ -25,7 +25,7 @@ declare! {
     /// one second.
     "loadBalancerCycleIntervalMillis" => cycle_interval: Option<Duration> as OrNone<Millis>[100..=86_400_000] = "0", dynamic;
 
-    /// How many moves or splits the leader runs at once.
+    /// How many moves the leader runs at once.
     "loadBalancerMaxConcurrentMoves" => max_concurrent_moves: u32 as Count[1..=1_024] = "8", dynamic;
 
     /// How often a change in resource usage alone can trigger a report of the manager simple. The other managers check at every sample.
