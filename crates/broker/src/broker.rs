@@ -12,6 +12,7 @@ use plerion_config::{LiveSettings, Scheme};
 use plerion_ledger::{Epoch, LedgerStore};
 use plerion_metadata::{Expect, PutOptions, SharedMetadataStore};
 use plerion_ownership::row::epoch_at;
+use plerion_placement::Registry;
 use plerion_resources::Resources;
 use tokio::sync::oneshot;
 use tokio::task::LocalSet;
@@ -134,6 +135,15 @@ impl Broker {
     /// [`StartError`].
     #[boxed]
     pub async fn start(parts: Parts) -> Result<Self, StartError> {
+        Self::start_with(parts, Arc::default()).await
+    }
+
+    /// As [`Broker::start`], with the load-balancing policies that the settings may name.
+    ///
+    /// # Errors
+    /// [`StartError`].
+    #[boxed]
+    pub async fn start_with(parts: Parts, policies: Arc<Registry>) -> Result<Self, StartError> {
         let settings = parts.settings.current();
         let mut listeners = Vec::new();
         for bind in settings.network.binds().into_iter().filter(|bind| bind.scheme.is_broker()) {
@@ -172,6 +182,7 @@ impl Broker {
             homes: Default::default(),
             started_ms: i64::try_from(parts.clock.wall_ms()).unwrap_or(i64::MAX),
             host: Default::default(),
+            balancing_policies: policies,
             cluster: std::sync::OnceLock::new(),
             settings: parts.settings,
             clock: parts.clock.clone(),

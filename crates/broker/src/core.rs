@@ -40,7 +40,9 @@ pub(crate) struct Core {
     pub(crate) topic_changes: crate::watchers::TopicChanges,
     /// When the broker started, in milliseconds since 1970.
     pub(crate) started_ms: i64,
-    pub(crate) host: crate::load::Meter,
+    pub(crate) host: parking_lot::Mutex<plerion_balance::sampling::HostMeter>,
+    /// The load-balancing policies that settings can name.
+    pub(crate) balancing_policies: Arc<plerion_placement::Registry>,
     /// Lookups being served.
     pub(crate) lookups: tokio::sync::Semaphore,
 }

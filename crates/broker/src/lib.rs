@@ -49,5 +49,6 @@ pub use listing::Kind as TopicKind;
 pub use metrics::ShardCounters;
 pub use namespaces::BundleName;
 pub use ownership::{Move, PeerAnswer, PeerRequest, Responder};
+pub use plerion_balance::{flow_limits, validate as validate_policies};
 pub use plerion_topic::AckSaves;
 pub use security::{client_files, login};

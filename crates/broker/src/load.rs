@@ -2,11 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
+use plerion_balance::ManagerConfig;
+use plerion_balance::view::ManagerStatus;
 use plerion_config::ServiceUnitTable;
-use plerion_placement::BundleName as Unit;
 use plerion_placement::load::{AdvertisedListener, BundleStats, HostUsage, LocalBrokerData, ResourceUsage};
+use plerion_placement::{BundleName as Unit, Registry};
 use plerion_topic::Topic;
+use rustc_hash::FxHashMap;
 
 use crate::addresses::Advertised;
 use crate::boxed;
@@ -16,15 +20,28 @@ use crate::handle::Handle;
 use crate::ownership::TOPIC_READER;
 use crate::shard::Shard;
 
-mod host;
-
-pub(crate) use host::Meter;
+mod counters;
 
 /// How many topics a shard looks at before clients are served again.
 const SLICE: usize = 64;
 const MB: f64 = 1e6;
 
 impl Handle {
+    /// Returns the load balancer; `None` on a broker that is not a member of a cluster.
+    pub fn balancer(&self) -> Option<&plerion_balance::Handle> {
+        Some(&self.core().cluster.get()?.balancer)
+    }
+
+    /// Returns the load-balancing policies that settings can name.
+    pub fn policies(&self) -> &Arc<Registry> {
+        &self.core().balancing_policies
+    }
+
+    /// Returns the configured and the effective load manager.
+    pub fn load_manager(&self) -> ManagerStatus {
+        self.core().manager().status()
+    }
+
     /// What the broker carries now, as Pulsar's load managers report it.
     ///
     /// # Errors
@@ -35,21 +52,30 @@ impl Handle {
         let mut bundles = BTreeMap::new();
         for home in 0..core.doors.count() {
             let home = u16::try_from(home).unwrap_or(u16::MAX);
-            bundles.extend(self.on(home, async |shard: Rc<Shard>| shard.bundle_loads().await).await?);
+            bundles.extend(self.on(home, async |shard: Rc<Shard>| shard.fold_by_bundle(add).await).await??);
         }
         for unit in self.owned_bundles().unwrap_or_default() {
             bundles.entry(Unit::from(unit)).or_default();
         }
         let mut data = core.described();
         let settings = core.settings.current();
-        let buffers = settings.network.publish_buffer.unwrap_or(0) as f64 / MB;
-        let direct_memory = ResourceUsage::new(core.publishing.used() as f64 / MB, buffers);
-        data.update(HostUsage { direct_memory, ..core.host.measure(core.clock.monotonic()) }, bundles);
+        let sampled = self.balancer().map(|balancer| balancer.metrics().usage).filter(|usage| usage.cpu.limit > 0.0);
+        let usage = sampled.unwrap_or_else(|| core.host.lock().measure(&settings, core.clock.monotonic()).usage);
+        data.update(HostUsage { direct_memory: core.buffer_usage(), ..usage }, bundles);
         Ok(data)
     }
 }
 
 impl Core {
+    fn manager(&self) -> ManagerConfig {
+        ManagerConfig::new(self.settings.current(), Arc::clone(&self.balancing_policies))
+    }
+
+    fn buffer_usage(&self) -> ResourceUsage {
+        let limit = self.settings.current().network.publish_buffer.unwrap_or(0);
+        ResourceUsage::new(self.publishing.used() as f64 / MB, limit as f64 / MB)
+    }
+
     /// What the broker says of itself, whatever it carries.
     pub(crate) fn described(&self) -> LocalBrokerData {
         let settings = self.settings.current();
@@ -88,19 +114,21 @@ impl Core {
 }
 
 impl Shard {
-    /// The traffic of every bundle that has open topics here.
-    async fn bundle_loads(&self) -> BTreeMap<Unit, BundleStats> {
-        let mut bundles: BTreeMap<Unit, BundleStats> = BTreeMap::new();
+    /// Folds the open topics into one value per bundle.
+    async fn fold_by_bundle<T: Default>(&self, add: impl Fn(&mut T, &Topic)) -> Result<Vec<(Unit, T)>, Failure> {
+        let mut bundles = FxHashMap::default();
         for some in self.registry.topics().chunks(SLICE) {
             for topic in some {
-                // A namespace that is just being deleted carries nothing.
-                if let Ok(bundle) = self.core.namespaces.bundle_of(topic.name()).await {
-                    add(bundles.entry(bundle.unit()).or_default(), topic);
+                match self.core.namespaces.bundle_of(topic.name()).await {
+                    Ok(bundle) => add(bundles.entry(bundle).or_default(), topic),
+                    // A namespace that is just being deleted carries nothing.
+                    Err(failure) if failure.is_absence() => {}
+                    Err(failure) => return Err(failure),
                 }
             }
             tokio::task::yield_now().await;
         }
-        bundles
+        Ok(bundles.into_iter().map(|(bundle, value)| (bundle.unit(), value)).collect())
     }
 }
 

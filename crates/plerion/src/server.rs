@@ -9,7 +9,7 @@ use plerion_admin::{Extensions, Listeners, Options, Ready, Source};
 use plerion_broker::{AllowAll, Broker, ByGrants, Parts, Role, StoreFactory};
 use plerion_bus::Storage;
 use plerion_clock::SharedClock;
-use plerion_config::{LiveSettings, Scheme, Settings};
+use plerion_config::{LiveSettings, Problem, Problems, Scheme, Settings};
 use plerion_metadata::SharedMetadataStore;
 use plerion_placement::Registry;
 use tokio::sync::Notify;
@@ -42,6 +42,10 @@ pub(crate) struct Server {
 impl Server {
     /// Serves until `shutdown` asks for the end, then ends in order.
     pub(crate) async fn run(mut self, mut shutdown: Shutdown) -> Result<(), Failure> {
+        if self.settings.load_manager.strict {
+            let valid = plerion_broker::validate_policies(&self.settings, &self.policies);
+            valid.map_err(|error| Problems::from(Problem::Conflict(error.to_string())))?;
+        }
         let cluster = self.settings.cluster.name.clone();
         let is_alone = self.role == Role::Alone;
         let data = is_alone.then(|| self.settings.storage.data_directory.display().to_string());
@@ -64,8 +68,7 @@ impl Server {
             sweep_every: SWEEP,
             role: self.role,
         };
-        tracing::debug!(policies = ?self.policies, "starting broker");
-        let broker = Broker::start(parts).await?;
+        let broker = Broker::start_with(parts, self.policies).await?;
         plerion_admin::restore_configuration(&broker.handle()).await?;
         let _following = (self.role == Role::Member)
             .then(|| AbortOnDropHandle::new(tokio::spawn(plerion_admin::follow_configuration(broker.handle()))));

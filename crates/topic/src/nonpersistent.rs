@@ -9,12 +9,12 @@ use plerion_subscription::Position;
 use plerion_subscription::dispatcher::{self, Dispatcher, Event, Refusal};
 use plerion_wire::command::Ack;
 use plerion_wire::encode::Message;
-use plerion_wire::{Payload, proto};
+use plerion_wire::proto;
 use rustc_hash::FxHashMap;
 
 use crate::context::Totals;
 use crate::producer::Flow;
-use crate::{Consumer, ConsumerKey, Context, Producer, Topic, facts};
+use crate::{Consumer, ConsumerKey, Context, Topic, facts};
 
 /// A subscription of a non-persistent topic.
 pub struct Subscription {
@@ -175,17 +175,25 @@ impl Subscription {
 }
 
 impl Topic {
+    /// Passes one message of the broker's own, in wire format, to the subscriptions of a non-persistent topic.
+    pub fn broadcast_own(&self, entry: &[u8]) {
+        // Without a reader it counts neither as published nor as dropped.
+        if !self.broadcasts.borrow().is_empty() {
+            self.broadcast(entry, 1);
+        }
+    }
+
     /// Passes a message on to every subscription of a non-persistent topic.
-    pub(crate) fn broadcast(&self, producer: &Producer, payload: &Payload<'_>, messages: u32) {
+    pub(crate) fn broadcast(&self, entry: &[u8], messages: u32) {
         let subscriptions = self.broadcasts.borrow();
-        let bytes = payload.without_broker_entry().len() as u64;
+        let bytes = entry.len() as u64;
         self.published.add(u64::from(messages), bytes);
-        Totals::add(&producer.topic.context.totals.messages_in, u64::from(messages));
-        Totals::add(&producer.topic.context.totals.bytes_in, bytes);
+        Totals::add(&self.context.totals.messages_in, u64::from(messages));
+        Totals::add(&self.context.totals.bytes_in, bytes);
         if subscriptions.is_empty() {
             return Totals::add(&self.context.totals.dropped, u64::from(messages));
         }
-        let bytes = Bytes::copy_from_slice(payload.without_broker_entry());
+        let bytes = Bytes::copy_from_slice(entry);
         // Pulsar gives every message of a non-persistent topic the same place.
         let by_key = subscriptions.values().any(|one| one.kind() == dispatcher::Kind::KeyShared);
         let entry = facts::peek(Position::new(0, 0), &bytes, by_key).facts;

@@ -92,7 +92,7 @@ impl Producer {
         let answer = match &self.topic.log {
             Some(log) => self.store(log, send, &payload, messages)?,
             None => {
-                self.topic.broadcast(self, &payload, messages);
+                self.topic.broadcast(payload.without_broker_entry(), messages);
                 Answer::Passed
             }
         };

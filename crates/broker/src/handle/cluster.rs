@@ -22,9 +22,7 @@ use crate::namespaces::BundleName;
 use crate::ownership::{Move, PeerAnswer, PeerRequest, Responder, is_led};
 use crate::shard::Shard;
 
-/// How long a bundle may take to be moved, given up or split (`namespaceBundleUnloadingTimeoutMs`).
-const CHANGE: Duration = Duration::from_secs(60);
-/// The time one move may take of that.
+/// The time that one attempt to move a bundle may take.
 const MOVE: Duration = Duration::from_secs(10);
 /// Before a bundle with which something else is being done is asked for again.
 const BUSY: Duration = Duration::from_millis(50);
@@ -104,7 +102,7 @@ impl Handle {
             return Err(inactive());
         }
         let (unit, handle) = (bundle.unit(), cluster.handle());
-        let deadline = Instant::now() + CHANGE;
+        let deadline = Instant::now() + self.settings().current().load_manager.unload_timeout;
         loop {
             let owner = handle.lookup(&unit, deadline - Instant::now()).await.map_err(|error| failed(&error))?;
             let outcome = match (&owner, &to) {
@@ -140,16 +138,12 @@ impl Handle {
     }
 
     /// The bytes a second that go through each bundle of a namespace that is served, as the brokers reported last. A broker without
-    /// others reports nothing.
+    /// others reports nothing. Only the Simple and Modular managers report bundles to every broker: prefer
+    /// [`plerion_balance::Handle::namespace_load`], which asks the owners.
     pub fn reported_traffic(&self, namespace: &NamespaceName) -> Vec<(BundleRange, f64)> {
         let Some(cluster) = self.core().cluster.get() else { return Vec::new() };
-        let known = cluster.reports();
-        let bundles = known.values().flat_map(|broker| &broker.last_stats);
-        let of_namespace = |unit: &str| unit.strip_prefix(namespace.as_str())?.strip_prefix('/')?.parse().ok();
-        let traffic = bundles.filter_map(|(unit, stats)| {
-            Some((of_namespace(unit)?, stats.msg_throughput_in + stats.msg_throughput_out))
-        });
-        traffic.collect()
+        let bundles = cluster.balancer.known_load(namespace.as_str());
+        bundles.iter().filter_map(|load| Some((load.bundle.range().ok()?, load.stats.throughput()))).collect()
     }
 
     /// The bundles on their way from one broker to another.
@@ -206,7 +200,7 @@ impl Handle {
         }
         cluster.admit(bundle).await?;
         let handle = cluster.handle();
-        let deadline = Instant::now() + CHANGE;
+        let deadline = Instant::now() + core.settings.current().load_manager.unload_timeout;
         let mut asked = Instant::now();
         handle.split(&bundle.unit(), children).map_err(|error| failed(&error))?;
         loop {

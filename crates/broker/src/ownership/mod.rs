@@ -13,11 +13,9 @@ mod keeper;
 mod leadership;
 mod links;
 mod moves;
-mod placement;
+mod node;
 mod queues;
 mod relay;
-mod reporting;
-mod rules;
 mod split;
 mod streams;
 mod takeover;
@@ -80,6 +78,7 @@ struct Accepted {
 pub(crate) struct Cluster {
     me: BrokerId,
     handle: Handle,
+    pub(crate) balancer: plerion_balance::Handle,
     inputs: mpsc::UnboundedSender<Input>,
     tokens: Arc<Tokens>,
     table: Arc<dyn TableStore>,
@@ -109,11 +108,11 @@ impl Cluster {
         if is_led(name.namespace()) {
             return Ok(self.leader_by(deadline).await?.broker);
         }
-        let mut chooser = if core.is_placed_by_leader() { Chooser::Leader } else { Chooser::Itself };
+        let mut chooser = if self.balancer.is_centralized() { Chooser::Leader } else { Chooser::Itself };
         loop {
             let unit = core.namespaces.bundle_of(name).await?.unit();
-            let failure = match self.handle.owner(&unit, chooser, CHOICE).await {
-                Ok(broker) => return Ok(broker),
+            let failure = match self.handle.try_owner(&unit, chooser, CHOICE).await {
+                Ok(broker) => return broker.ok_or_else(|| no_eligible_broker(name)),
                 Err(HandleError::Lookup(LookupError::TimedOut { unit, .. })) => {
                     // The leader may be the one that is gone.
                     chooser = Chooser::Itself;
@@ -145,7 +144,8 @@ impl Cluster {
         if is_led(&bundle.namespace) {
             return Ok(self.leader_by(Instant::now() + ARRIVAL).await?.broker);
         }
-        self.handle.owner(&bundle.unit(), Chooser::Leader, ARRIVAL).await.map_err(|error| unanswered(&error))
+        let owner = self.handle.try_owner(&bundle.unit(), Chooser::Leader, ARRIVAL).await;
+        owner.map_err(|error| unanswered(&error))?.ok_or_else(|| no_eligible_broker(bundle))
     }
 
     async fn leader_by(&self, deadline: Instant) -> Result<Leading, Failure> {
@@ -279,11 +279,6 @@ impl Cluster {
         self.directory.all().borrow().keys().cloned().collect()
     }
 
-    /// What each broker last told of itself and its load.
-    pub(crate) fn reports(&self) -> directory::Known {
-        self.directory.all().borrow().clone()
-    }
-
     /// The bundles that this broker serves.
     pub(crate) fn served(&self) -> Vec<plerion_placement::BundleName> {
         self.tokens.all()
@@ -381,6 +376,11 @@ impl Cluster {
         // An error means that there is nothing to hand over any more.
         let _ = self.handle.drain().await;
     }
+}
+
+fn no_eligible_broker(what: &dyn std::fmt::Display) -> Failure {
+    let why = "the isolation policies or loadBalancerBrokerMaxTopics exclude every broker";
+    Failure::not_ready(format!("No broker was available to own {what}: {why}"))
 }
 
 fn unanswered(error: &HandleError) -> Failure {

@@ -58,6 +58,8 @@ pub(super) enum Question {
     Epochs,
     /// Something of the table of service units, which the leader keeps.
     Table(Vec<u8>),
+    /// A request of the load balancer. Sent only to brokers whose entry says that they understand it.
+    Balance(bytes::Bytes),
 }
 
 /// A question on its way out.
@@ -97,6 +99,13 @@ impl Exchange {
             Question::Cancel(unit) => self.by_cluster(async |cluster| cluster.cancel_for_another(&unit).await).await,
             Question::Epochs => self.by_cluster(async |cluster| cluster.tell_epochs()).await,
             Question::Table(request) => self.by_cluster(async |cluster| cluster.desk.answer(&request).await).await,
+            Question::Balance(request) => {
+                self.by_cluster(async |cluster| PeerAnswer {
+                    status: 200,
+                    body: cluster.balancer.serve(&request).await,
+                })
+                .await
+            }
             Question::OpenTopics(namespace) => {
                 let Ok(namespace) = namespace.parse() else { return refused(format!("{namespace} is no namespace")) };
                 match crate::listing::open(&self.core, &namespace).await {

@@ -27,18 +27,14 @@ use super::host::Host;
 use super::keeper::{self, Keeper};
 use super::leadership::Leadership;
 use super::links::Exchange;
-use super::placement::Manager;
+use super::node::BrokerNode;
 use super::relay::{Ask, Responder};
-use super::reporting;
-use super::rules::Rules;
 use super::tokens::Tokens;
 use super::{Accepted, Cluster, takeover};
 use crate::broker::StartError;
 use crate::core::Core;
 use crate::security::client_files;
 
-/// How long closing all topics of a bundle may take (`namespaceBundleUnloadingTimeoutMs`).
-const RELEASE: Duration = Duration::from_secs(60);
 /// How long the metadata store may take to be told that this broker is gone.
 const LEAVE: Duration = Duration::from_secs(1);
 
@@ -51,7 +47,7 @@ pub(crate) struct Thread {
 
 /// The ends of what the thread listens to.
 struct Ears {
-    entry: watch::Receiver<Bytes>,
+    balancer: plerion_balance::Builder,
     presence: watch::Receiver<Presence>,
     accepted: mpsc::UnboundedReceiver<Accepted>,
     inputs: (
@@ -85,7 +81,10 @@ impl Thread {
         let store = core.metadata.clone();
         let secret = crate::identity::secret(&store).await?;
         let me = BrokerId::from(core.addresses.broker_id());
-        let (entry, entry_receiver) = watch::channel(reporting::encode(core.described()));
+        let (node, policies) = (Arc::new(BrokerNode(Arc::downgrade(&core))), Arc::clone(&core.balancing_policies));
+        let balancer =
+            plerion_balance::Builder::load(node, core.settings.clone(), policies, store.clone(), core.clock.clone())
+                .await?;
         let (presence, presence_receiver) = watch::channel(Presence { ready: true, draining: false });
         let (accept, accepted) = mpsc::unbounded_channel();
         let inputs = mpsc::unbounded_channel();
@@ -103,7 +102,7 @@ impl Thread {
             }
         };
         let ears = Ears {
-            entry: entry_receiver,
+            balancer,
             presence: presence_receiver,
             accepted,
             asks,
@@ -126,9 +125,8 @@ impl Thread {
                 Err(error) => return tracing::error!(%error, "ownership cannot be decided"),
             };
             LocalSet::new().block_on(&runtime, async move {
-                spawn_local(reporting::run(Arc::clone(&shared), entry));
-                let (handle, standing) = begin(&shared, name.clone(), ears);
-                let _ = tell.send(handle);
+                let (handle, balancer, standing) = begin(&shared, name.clone(), ears);
+                let _ = tell.send((handle, balancer));
                 let _ = ended.await;
                 standing.iter().for_each(JoinHandle::abort);
                 let store = &*shared.metadata;
@@ -142,11 +140,13 @@ impl Thread {
             });
         };
         let thread = thread::Builder::new().name("ownership".into()).spawn(run).map_err(StartError::Thread)?;
-        let handle = told.await.map_err(|_| StartError::Thread(std::io::Error::other("the runtime does not start")))?;
+        let (handle, balancer) =
+            told.await.map_err(|_| StartError::Thread(std::io::Error::other("the runtime does not start")))?;
         let (inputs, term) = (inputs.0, core.epoch);
         let cluster = Cluster {
             me,
             handle,
+            balancer,
             inputs,
             tokens,
             table,
@@ -172,8 +172,8 @@ impl Thread {
 }
 
 /// Begins everything that runs on the thread. Also gives what keeps the broker registered and standing for election.
-fn begin(core: &Arc<Core>, me: BrokerId, ears: Ears) -> (Handle, [JoinHandle<()>; 2]) {
-    let Ears { entry, presence, accepted, inputs, asks, responder, figures, secret, tokens, directory, .. } = ears;
+fn begin(core: &Arc<Core>, me: BrokerId, ears: Ears) -> (Handle, plerion_balance::Handle, [JoinHandle<()>; 2]) {
+    let Ears { balancer, presence, accepted, inputs, asks, responder, figures, secret, tokens, directory, .. } = ears;
     let (requests, table, leadership) = (ears.requests, ears.table, ears.leadership);
     let store: SharedMetadataStore = core.metadata.clone();
     let (link_events, link_event_receiver) = mpsc::unbounded_channel();
@@ -186,7 +186,7 @@ fn begin(core: &Arc<Core>, me: BrokerId, ears: Ears) -> (Handle, [JoinHandle<()>
     let candidate = Candidate { service_url, broker_id: me.clone() };
 
     let standing = [
-        spawn_local(Membership { store: store.clone(), me: me.clone(), manager: entry, presence }.keep()),
+        spawn_local(Membership { store: store.clone(), me: me.clone(), manager: balancer.entry(), presence }.keep()),
         spawn_local(election::stand(store.clone(), candidate, inputs.0.clone())),
     ];
     spawn_local(Arc::clone(&directory).follow());
@@ -211,11 +211,12 @@ fn begin(core: &Arc<Core>, me: BrokerId, ears: Ears) -> (Handle, [JoinHandle<()>
         }
     });
 
-    let rules = Rc::<Rules>::default();
-    spawn_local(Rc::clone(&rules).follow(Arc::clone(core)));
-    let placement = Manager::new(Arc::clone(core), directory, rules);
+    let load_manager = &core.settings.current().load_manager;
+    let mut settings = Settings::default();
+    settings.leader.in_flight_within = load_manager.in_flight_timeout;
+    settings.leader.tombstone_after = load_manager.tombstone_delay;
     let handle = driver::start(Parts {
-        agent: Agent::new(me.clone(), Box::new(placement), Settings::default()),
+        agent: Agent::new(me.clone(), balancer.placement(), settings),
         me,
         table,
         host: Rc::new(Host::new(Arc::clone(core), tokens, taken)),
@@ -224,11 +225,12 @@ fn begin(core: &Arc<Core>, me: BrokerId, ears: Ears) -> (Handle, [JoinHandle<()>
         inputs,
         leaders: leader_receiver,
         clock: core.clock.clone(),
-        release_within: RELEASE,
+        release_within: load_manager.unload_timeout,
         figures,
         dead_leaders,
     });
-    (handle, standing)
+    let balancer = balancer.start(handle.clone(), Arc::new(BrokerNode(Arc::downgrade(core))));
+    (handle, balancer, standing)
 }
 
 async fn listen(exchange: Rc<Exchange>, mut accepted: mpsc::UnboundedReceiver<Accepted>) {

@@ -4,6 +4,7 @@
 mod access_modes;
 mod acks;
 mod backpressure;
+mod balancing;
 mod compacted;
 mod cut_off;
 mod dispatch;

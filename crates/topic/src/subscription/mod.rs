@@ -62,7 +62,8 @@ pub struct Subscription {
     /// Whether the cursor has changes that the state log does not have.
     pub(crate) unsaved: Cell<bool>,
     acks: RefCell<ack::Waiting>,
-    pub(crate) delivered: Flow,
+    /// What it has delivered since it was opened.
+    pub delivered: Flow,
     pub(crate) dispatching: Gate,
     /// The same for all subscriptions of the topic.
     dispatching_of_topic: Rc<Gate>,

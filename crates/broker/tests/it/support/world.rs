@@ -147,10 +147,21 @@ impl World {
         settings: Settings<'_>,
         fate: impl Fn(Call<'_>) -> Fate + Send + Sync + 'static,
     ) -> Result<Self, StartError> {
+        Self::join_with_policies(metadata, ledgers, settings, Arc::default(), fate).await
+    }
+
+    /// As [`join_with_fate`](Self::join_with_fate), with custom load-balancing policies.
+    pub(crate) async fn join_with_policies(
+        metadata: &MemoryStore,
+        ledgers: &memory::MemoryStore,
+        settings: Settings<'_>,
+        policies: Arc<plerion_placement::Registry>,
+        fate: impl Fn(Call<'_>) -> Fate + Send + Sync + 'static,
+    ) -> Result<Self, StartError> {
         let metadata = Arc::new(metadata.open_session());
         let seen = Arc::new(FaultyStore::new(metadata.clone(), fate));
         let parts = Parts { role: Role::Member, ..parts(seen, ledgers, 1, settings, Arc::new(AllowAll)) };
-        let broker = Broker::start(parts).await?;
+        let broker = Broker::start_with(parts, policies).await?;
         Ok(Self { broker, metadata, ledgers: ledgers.clone(), is_cut: Arc::default() })
     }
 
