@@ -1,9 +1,11 @@
 //! `/admin/v2/clusters/{cluster}/namespaceIsolationPolicies`: which brokers are for which namespaces. They are stored
 //! for the load manager; a broker on its own serves every namespace whatever they say.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::Json;
+use plerion_placement::filter::IsolationPolicy;
+use plerion_placement::load::NamespaceIsolationData;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -68,11 +70,55 @@ pub(super) async fn set(at: Permitted<Cluster>, Body(policy): Body<Value>) -> Do
         Regex::new(pattern).map_err(|error| Refusal::malformed(format!("'{pattern}' is no pattern: {error}")))?;
     }
     let name = at.params.get("policy");
+    // Placement must be able to read what is stored.
+    let data = NamespaceIsolationData::deserialize(&policy).map_err(|error| Refusal::malformed(error.to_string()))?;
+    IsolationPolicy::new(name, &data).map_err(|error| Refusal::malformed(error.to_string()))?;
+    if !matches!(data.unload_scope.as_deref(), None | Some("none" | "changed" | "all_matching")) {
+        return Err(Refusal::malformed("unload_scope must be none, changed or all_matching"));
+    }
+    let mut replaced = None;
     let change = |policies: &mut BTreeMap<String, Value>| {
-        policies.insert(name.to_owned(), policy.clone());
+        replaced = policies.insert(name.to_owned(), policy.clone());
         Ok(())
     };
     at.broker.resources().clusters().update_isolation_policies(at.params.get("cluster"), change).await?;
+    let replaced = replaced.and_then(|policy| NamespaceIsolationData::deserialize(policy).ok());
+    apply(&at, unload_patterns(&data, &replaced.unwrap_or_default())).await
+}
+
+/// Returns the patterns of the namespaces that a change of policy unloads, by its `unload_scope`.
+fn unload_patterns(new: &NamespaceIsolationData, old: &NamespaceIsolationData) -> BTreeSet<String> {
+    let set = |patterns: &[String]| patterns.iter().cloned().collect::<BTreeSet<_>>();
+    let (now, before) = (set(&new.namespaces), set(&old.namespaces));
+    match new.unload_scope.as_deref() {
+        Some("none") => BTreeSet::new(),
+        None | Some("changed") if set(&new.primary) == set(&old.primary) => &now ^ &before,
+        _ => &now | &before,
+    }
+}
+
+/// Puts the stored policies into force on every broker, then unloads the matching namespaces to have them placed anew.
+async fn apply(at: &Permitted<Cluster>, unload: BTreeSet<String>) -> Done {
+    let is_local = at.params.get("cluster") == at.broker.settings().current().cluster.name;
+    let Some(balancer) = at.broker.balancer().filter(|_| is_local) else { return DONE };
+    balancer.reload_rules().await;
+    let patterns: Vec<Regex> = unload.iter().flat_map(|pattern| Regex::new(&format!("^(?:{pattern})$"))).collect();
+    if patterns.is_empty() {
+        return DONE;
+    }
+    let resources = at.broker.resources();
+    for tenant in resources.tenants().list().await? {
+        for name in resources.namespaces().list(&tenant).await? {
+            let namespace = format!("{tenant}/{name}");
+            if patterns.iter().any(|pattern| pattern.is_match(&namespace))
+                && let Ok(namespace) = namespace.parse()
+                && let Err(failure) = at.broker.unload_namespace(&namespace).await
+                && !failure.is_absence()
+            {
+                return Err(failure.into());
+            }
+        }
+    }
     DONE
 }
 
@@ -84,12 +130,12 @@ pub(super) async fn delete(at: Permitted<Cluster>) -> Done {
         Ok(())
     };
     at.broker.resources().clusters().update_isolation_policies(at.params.get("cluster"), change).await?;
-    DONE
+    apply(&at, BTreeSet::new()).await
 }
 
 pub(super) async fn brokers(at: Permitted<Cluster>) -> Result<Json<Vec<BrokerIsolation>>, Refusal> {
     let policies = policies(&at).await?;
-    Ok(Json(vec![isolation_of(&at.broker.broker_id(), &policies)]))
+    Ok(Json(at.broker.brokers().iter().map(|broker| isolation_of(broker, &policies)).collect()))
 }
 
 pub(super) async fn broker(at: Permitted<Cluster>) -> Result<Json<BrokerIsolation>, Refusal> {
@@ -128,6 +174,22 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn unload_scope_selects_the_namespaces() {
+        let policy = |json| NamespaceIsolationData::deserialize(json).unwrap();
+        let old = policy(json!({"namespaces": ["a", "b"], "primary": ["x"]}));
+        for (scope, primary, unloaded) in [
+            (Some("none"), "y", ""),
+            (None, "x", "ac"),
+            (Some("changed"), "x", "ac"),
+            (Some("changed"), "y", "abc"),
+            (Some("all_matching"), "x", "abc"),
+        ] {
+            let new = policy(json!({"namespaces": ["b", "c"], "primary": [primary], "unload_scope": scope}));
+            assert_eq!(String::from_iter(unload_patterns(&new, &old)), unloaded, "{scope:?}");
+        }
+    }
 
     #[test]
     fn a_broker_is_found_by_host_or_by_host_and_port() {

@@ -3,11 +3,8 @@
 use std::collections::HashMap;
 
 use plerion_broker::stats::TopicStats;
-use plerion_broker::{BundleName, TopicKind};
-use plerion_placement::bundle::split::{
-    Flow, FlowLimits, FlowOrQpsEquallyDivide, RangeEquallyDivide, SpecifiedPositionsDivide, SplitAlgorithm,
-    SplitRequest, TopicCountEquallyDivide, TopicLoad,
-};
+use plerion_broker::{BundleName, Handle, TopicKind, flow_limits};
+use plerion_placement::bundle::split::{Flow, SplitAlgorithm, SplitRequest, TopicLoad};
 use plerion_placement::bundle::{BundleError, BundleRange, topic_hash};
 use serde_json::Value;
 
@@ -18,26 +15,15 @@ use crate::permitted::{Namespace, Permitted};
 use crate::query::Parameters;
 use crate::refusal::Refusal;
 
-/// `loadBalancerNamespaceBundleMaxMsgRate`, `loadBalancerNamespaceBundleMaxBandwidthMbytes` and
-/// `flowOrQpsDifferenceThresholdPercentage`, as Pulsar has them.
-const LIMITS: FlowLimits = FlowLimits { max_rate: 30_000.0, max_throughput: 100.0 * 1_048_576.0, tolerance: 0.1 };
-
-const ALGORITHMS: [&dyn SplitAlgorithm; 4] = [
-    &RangeEquallyDivide,
-    &TopicCountEquallyDivide,
-    &SpecifiedPositionsDivide { force: false },
-    &FlowOrQpsEquallyDivide,
-];
-
 /// Cuts a bundle where an algorithm says. The parts stay where it was, unless they are to be unloaded.
 pub(super) async fn split(at: Permitted<Namespace>, query: Parameters, Body(positions): Body<Value>) -> Done {
-    let algorithm = algorithm(query.get("splitAlgorithmName"))?;
+    let algorithm = algorithm(&at.broker, query.get("splitAlgorithmName"))?;
     let stats = at.broker.all_topic_stats().await?;
     let names = at.broker.topics(&at.target.0, TopicKind::All).await?;
     let mut topics = loads(&stats, &names);
     let bundle = match at.params.get("policy") {
         "LARGEST" => most(&at, count(&topics)).await?,
-        "HOT" => match at.broker.reported_traffic(&at.target.0) {
+        "HOT" => match traffic(&at).await {
             reported if reported.iter().any(|(_, traffic)| *traffic > 0.0) => {
                 let of = |range: &BundleRange| reported.iter().filter(|(one, _)| one == range).map(|(_, it)| it).sum();
                 most(&at, of).await?
@@ -52,7 +38,8 @@ pub(super) async fn split(at: Permitted<Namespace>, query: Parameters, Body(posi
     at.broker.require_served(&bundle).await?;
     topics.retain(|topic| bundle.range.contains(topic.hash));
     let positions: Vec<i64> = positions.as_array().into_iter().flatten().filter_map(integer).collect();
-    let request = SplitRequest { range: bundle.range, topics: &topics, positions: &positions, limits: LIMITS };
+    let limits = flow_limits(&at.broker.settings().current());
+    let request = SplitRequest { range: bundle.range, topics: &topics, positions: &positions, limits };
     let cuts = algorithm.boundaries(&request).map_err(|error| Refusal::invalid(error.to_string()))?;
     if cuts.is_empty() {
         return Err(Refusal::invalid(format!("{} finds no boundary that divides {bundle}", algorithm.name())));
@@ -74,11 +61,21 @@ pub(super) async fn split(at: Permitted<Namespace>, query: Parameters, Body(posi
     DONE
 }
 
-fn algorithm(name: Option<&str>) -> Result<&'static dyn SplitAlgorithm, Refusal> {
-    let Some(name) = name.filter(|name| !name.is_empty()) else { return Ok(ALGORITHMS[0]) };
-    ALGORITHMS.into_iter().find(|algorithm| algorithm.name() == name).ok_or_else(|| {
-        let known: Vec<&str> = ALGORITHMS.iter().map(|algorithm| algorithm.name()).collect();
-        let known = known.join(", ");
+/// Returns the bytes per second of the namespace's bundles on all brokers of a cluster.
+async fn traffic(at: &Permitted<Namespace>) -> Vec<(BundleRange, f64)> {
+    let Some(balancer) = at.broker.balancer() else { return Vec::new() };
+    let loads = balancer.namespace_load(at.target.0.as_str()).await;
+    loads.iter().filter_map(|load| Some((load.bundle.range().ok()?, load.stats.throughput()))).collect()
+}
+
+fn algorithm(broker: &Handle, name: Option<&str>) -> Result<Box<dyn SplitAlgorithm>, Refusal> {
+    let splitting = &broker.settings().current().splitting;
+    let name = name.filter(|name| !name.is_empty());
+    let is_supported = name.is_none_or(|name| splitting.supported_algorithms.contains(name));
+    broker.policies().splitter(name.unwrap_or(&splitting.algorithm)).ok().filter(|_| is_supported).ok_or_else(|| {
+        // Listed in the configured order, as Pulsar does.
+        let settings = broker.settings().current();
+        let known = settings.value("supportedNamespaceBundleSplitAlgorithms").unwrap_or_default().replace(',', ", ");
         Refusal::invalid(format!("Unsupported namespace bundle split algorithm, supported algorithms are [{known}]"))
     })
 }
