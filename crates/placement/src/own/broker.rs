@@ -70,6 +70,11 @@ impl Broker {
         [host.cpu.limit, host.bandwidth_in.limit, host.bandwidth_out.limit, host.memory.limit]
     }
 
+    /// Returns the share of the host that one unit of each resource takes; 0 for a resource without a limit.
+    pub(super) fn unit_shares(&self) -> [f64; RESOURCES] {
+        self.limits().map(|limit| if limit > 0.0 { limit.recip() } else { 0.0 })
+    }
+
     /// What is used of the host in all, by its latest report.
     pub(super) fn measured(&self) -> [f64; RESOURCES] {
         let host = &self.host;

@@ -1,8 +1,9 @@
 //! Takes reports in.
 
 use super::cost::Change;
+use super::history::FRAME_INTERVAL;
 use super::input::{KBIT, MB};
-use super::slot::{News, Traffic};
+use super::slot::{NOBODY, News, Traffic};
 use super::surge::Sum;
 use super::{Detail, NEWS, OwnBalancer, seconds};
 use crate::balancer::{OwnBundle, OwnReport};
@@ -37,7 +38,8 @@ impl OwnBalancer {
                 continue;
             }
             known.topics = bundle.topics;
-            let mut ratio = 1.0;
+            self.history.observe(slot, traffic(bundle));
+            let (mut ratio, size_before) = (1.0, known.mean.size() * known.level);
             match known.sample(traffic(bundle), at, &mut self.excursions) {
                 News::Wavered(change) => {
                     let (change, size) = (f64::from(change), share_of(&known.mean, &limits));
@@ -46,7 +48,10 @@ impl OwnBalancer {
                     sizes += size;
                 }
                 News::Odd(times) => ratio = times,
-                News::Changed(more) => news += share_of(&more, &limits),
+                News::Changed(more) => {
+                    news += share_of(&more, &limits);
+                    self.churn.record(f64::from(known.mean.size() - size_before), seconds(now));
+                }
             }
             surging.add(f64::from(known.mean.size() * known.level), f64::from(ratio));
             changes.push(known.follow(slot, rate));
@@ -77,6 +82,24 @@ impl OwnBalancer {
         }
         self.learn_costs(index, changes, at);
         self.placing = None;
+        self.record_frame(seconds(now));
+    }
+
+    /// Adds a frame to the history when one is due.
+    fn record_frame(&mut self, now: u32) {
+        if self.latest_frame == 0 {
+            (self.observed_since, self.latest_frame, self.searched_frame) = (now, now, now);
+        }
+        let elapsed = now.abs_diff(self.latest_frame);
+        if elapsed < FRAME_INTERVAL {
+            return;
+        }
+        self.latest_frame = now;
+        self.total_size =
+            self.slots.iter().filter(|slot| slot.owner != NOBODY).map(|slot| f64::from(slot.mean.size())).sum();
+        self.history.record_frame(now);
+        self.churn.advance(f64::from(elapsed), self.total_size, now);
+        self.track_payoff(f64::from(elapsed));
     }
 }
 

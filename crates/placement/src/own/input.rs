@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use super::broker::vector;
 use super::names::Key;
 use super::parts::Part;
-use super::slot::{NOBODY, Slot};
+use super::slot::{NOBODY, Slot, Traffic};
 use super::{OwnBalancer, seconds};
 use crate::bundle::special::Special;
 use crate::constraints::Constraints;
@@ -32,6 +32,8 @@ pub(super) struct View {
     pub(super) slots: Vec<u32>,
     /// What the bundles at the end of the input are parts of.
     pub(super) parts: Vec<Part>,
+    /// How many more bundles each namespace may have.
+    pub(super) split_room: Vec<usize>,
 }
 
 /// What a namespace's name and policies say of all its bundles.
@@ -59,8 +61,13 @@ impl Cluster for OwnBalancer {
 
 /// What a bundle uses: CPU in percent of a core, bandwidth in kbit/s, memory in MB.
 pub(super) fn load(slot: &Slot) -> [f64; RESOURCES] {
-    let [rate, bytes_in, bytes_out, memory] = slot.mean.0.map(f64::from);
-    let cost = if slot.cost.is_nan() { 0.0 } else { f64::from(slot.cost) };
+    load_of(slot.mean, slot.cost)
+}
+
+/// Converts traffic to the same units, given the CPU cost of a message.
+pub(super) fn load_of(traffic: Traffic, cost: f32) -> [f64; RESOURCES] {
+    let [rate, bytes_in, bytes_out, memory] = traffic.0.map(f64::from);
+    let cost = if cost.is_nan() { 0.0 } else { f64::from(cost) };
     [rate * cost, bytes_in * KBIT, bytes_out * KBIT, memory * MB]
 }
 
@@ -122,7 +129,9 @@ impl OwnBalancer {
             });
             slots.push(index);
         }
-        View { input, hosts, slots, parts: Vec::new() }
+        let max_bundles = constraints.settings.load_balancer_namespace_maximum_bundles;
+        let split_room = self.names.all().iter().map(|namespace| max_bundles.saturating_sub(namespace.bundle_count()));
+        View { input, hosts, slots, parts: Vec::new(), split_room: split_room.collect() }
     }
 
     /// Lets bundles that moved a moment ago stay, unless their broker has to be empty. For the lower bound they count as

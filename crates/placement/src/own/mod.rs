@@ -1,23 +1,31 @@
-//! Plerion's own policy: one plan per cycle that evens the cluster out in one round.
+//! The Plerion policy: a move is made only when its expected gain exceeds its cost.
 //!
-//! It goes by the mean traffic of bundles, so that wavering moves nothing; a sudden change is believed once it has lasted
-//! longer than those that pass. How far a broker may be above the lower bound before it acts follows from how much
-//! brokers have been measured to waver, and a plan has to be worth what its moves cost.
+//! While the load is steady, `steady` plans by each bundle's mean traffic and evens the cluster out in one round. It ignores
+//! noise and short spikes, and responds to a step within seconds. When steps keep being reversed (`churn`) or moves did not
+//! pay off (`payoff`), `bursty` plans instead, by replaying the load history. `budget` limits both.
 
 mod broker;
+mod budget;
+mod bursty;
+mod churn;
 mod cost;
 mod cuts;
 mod decide;
 mod excursion;
+mod forecast;
+mod history;
 mod ingest;
 mod input;
 mod names;
 mod parts;
+mod payoff;
 mod place;
+mod replay;
 mod reporter;
 mod slot;
 mod snapshot;
 mod spread;
+mod steady;
 mod surge;
 mod verdict;
 mod wavering;
@@ -27,8 +35,12 @@ use std::collections::HashMap;
 use rand::RngCore;
 
 use self::broker::Broker;
+use self::budget::MoveLog;
+use self::churn::Churn;
 use self::excursion::Excursions;
+use self::history::History;
 use self::names::{Key, Names};
+use self::payoff::Payoff;
 use self::place::Placing;
 use self::slot::{NOBODY, Slot};
 use self::surge::Surges;
@@ -58,7 +70,7 @@ impl Manager for OwnProfile {
     }
 }
 
-/// The leader of Plerion's own policy. It takes some 100 bytes for each bundle.
+/// The leader of Plerion's own policy. It takes some 120 bytes for each bundle.
 #[derive(Clone, Debug, Default)]
 pub struct OwnBalancer {
     names: Names,
@@ -70,6 +82,16 @@ pub struct OwnBalancer {
     excursions: Excursions,
     surges: Surges,
     wavering: Wavering,
+    history: History,
+    churn: Churn,
+    payoff: Payoff,
+    move_log: MoveLog,
+    /// The times of the first report, the latest frame and the latest frame that was planned with, in seconds since 1970.
+    observed_since: u32,
+    latest_frame: u32,
+    searched_frame: u32,
+    /// The traffic size of all bundles at the latest frame.
+    total_size: f64,
     /// The sum of all changes of the brokers' mean use, what happened aside.
     swell: f64,
     /// Moves that were ordered and are not finished, and when.
@@ -105,6 +127,21 @@ impl OwnBalancer {
         if std::mem::take(&mut self.futile) > 0 {
             self.rests_until = 0;
         }
+    }
+
+    /// Returns for how many seconds load has been observed.
+    fn observed_for(&self) -> u32 {
+        self.latest_frame.saturating_sub(self.observed_since)
+    }
+
+    fn bundle_count(&self) -> usize {
+        self.slots.len().saturating_sub(self.free.len())
+    }
+
+    /// Returns a bundle's share of all traffic in the latest frame.
+    fn load_share(&self, slot: u32) -> f64 {
+        let size = f64::from(self.history.mix(slot).size()) * self.history.factors(slot).next_back().unwrap_or(0.0);
+        if size > 0.0 { size / self.total_size.max(size) } else { 0.0 }
     }
 
     fn slot_of(&self, bundle: &BundleName) -> Option<u32> {
@@ -169,6 +206,7 @@ impl Balancer for OwnBalancer {
             known.present = false;
             known.reported = None;
         }
+        self.payoff.cancel();
         self.planned = 0;
         self.placing = None;
         self.wake();
@@ -218,7 +256,14 @@ impl Balancer for OwnBalancer {
         self.choose(bundle, constraints)
     }
 
-    fn finished(&mut self, done: &Move, _succeeded: bool, now: i64) {
+    fn finished(&mut self, done: &Move, succeeded: bool, now: i64) {
+        if let (true, Some(slot), Some(&from)) = (succeeded, self.slot_of(&done.bundle), self.by_id.get(&done.from)) {
+            if self.brokers[from as usize].drains {
+                self.payoff.cancel();
+            } else {
+                self.payoff.record_move(slot, from, self.load_share(slot));
+            }
+        }
         if let Some(key) = self.names.key(&done.bundle) {
             self.pending.retain(|(pending, _)| *pending != key);
         }
@@ -229,10 +274,15 @@ impl Balancer for OwnBalancer {
         let Some(slot) = self.slot_of(parent) else { return };
         let was = self.slots[slot as usize];
         let detail = self.details.get(&slot).copied();
+        let (series, origin) = (self.history.take(slot), self.payoff.forget(slot));
         self.remove_slot(slot);
         for child in children {
             let Some(slot) = self.slot_for(child) else { continue };
             let share = cuts::share_of(was.key, self.slots[slot as usize].key, detail.as_ref());
+            self.history.inherit(slot, &series, share);
+            if let Some(origin) = origin {
+                self.payoff.record_move(slot, origin, 0.0);
+            }
             let child = &mut self.slots[slot as usize];
             child.owner = was.owner;
             (child.cost, child.doubt) = (was.cost, was.doubt);

@@ -14,6 +14,12 @@ pub(super) struct Namespace {
     slots: Vec<u32>,
 }
 
+impl Namespace {
+    pub(super) fn bundle_count(&self) -> usize {
+        self.slots.len()
+    }
+}
+
 /// Every known namespace.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Names {

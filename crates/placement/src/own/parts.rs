@@ -42,8 +42,17 @@ impl OwnBalancer {
                 }
             }
         }
-        for (index, share) in giants {
+        let namespace_of = |(index, _): &(u32, f64)| self.slots[view.slots[*index as usize] as usize].key.namespace;
+        let namespaces: Vec<u32> = giants.iter().map(namespace_of).collect();
+        for (position, (index, share)) in giants.into_iter().enumerate() {
+            // The giants of a namespace share its room for new bundles: splitting only one would not lower the peak.
+            let namespace = namespaces[position];
+            let waiting = namespaces[position..].iter().filter(|other| **other == namespace).count();
+            let room = view.split_room[namespace as usize];
+            let reserved = room - room.div_ceil(waiting);
+            view.split_room[namespace as usize] -= reserved;
             self.cut(view, index, share);
+            view.split_room[namespace as usize] += reserved;
         }
         whole
     }
@@ -68,16 +77,23 @@ impl OwnBalancer {
         any
     }
 
+    /// Returns the runs of buckets that [`Self::cut`] would make: coarser ones where the namespace is near its bundle limit,
+    /// and `None` if the bundle cannot be split.
+    pub(super) fn parts_of(&self, view: &View, index: usize, share: f64) -> Option<Vec<(usize, usize, f64)>> {
+        let slot = view.slots[index];
+        let (detail, key) = (self.details.get(&slot)?, self.slots[slot as usize].key);
+        let is_wide = key.upper.saturating_sub(key.lower) as usize > 4 * crate::balancer::BUCKETS;
+        let max_parts = view.split_room[key.namespace as usize].saturating_add(1);
+        let shares = std::iter::successors(Some(share), |share| Some(share + 0.05).filter(|share| *share < 1.0));
+        let parts = shares.map(|share| runs(&detail.buckets, share)).find(|parts| parts.len() <= max_parts)?;
+        (is_wide && parts.len() > 1).then_some(parts)
+    }
+
     /// Cuts one bundle into parts of at most `share` of it. Returns whether that makes more than one.
     pub(super) fn cut(&self, view: &mut View, index: u32, share: f64) -> bool {
         let slot = view.slots[index as usize];
-        let Some(detail) = self.details.get(&slot) else { return false };
-        let key = self.slots[slot as usize].key;
-        let is_wide = key.upper.saturating_sub(key.lower) as usize > 4 * crate::balancer::BUCKETS;
-        let runs = runs(&detail.buckets, share);
-        if runs.len() < 2 || !is_wide {
-            return false;
-        }
+        let Some(runs) = self.parts_of(view, index as usize, share) else { return false };
+        view.split_room[self.slots[slot as usize].key.namespace as usize] -= runs.len() - 1;
         let whole = view.input.bundles[index as usize];
         for (from, to, share) in runs {
             #[expect(clippy::cast_possible_truncation, reason = "single precision is enough for a share")]

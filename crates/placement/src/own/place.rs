@@ -20,7 +20,7 @@ pub(super) struct Placing {
     used: Vec<[f64; RESOURCES]>,
     /// What a bundle uses on average: one of which nothing is known counts as that.
     usual: [f64; RESOURCES],
-    /// How many of those each broker got.
+    /// How many unmeasured or idle bundles each broker has.
     unknown: Vec<u32>,
 }
 
@@ -73,7 +73,13 @@ impl OwnBalancer {
         let usual = std::array::from_fn(|r| {
             used.iter().map(|used| used[r]).sum::<f64>() / f64::from(u32::try_from(measured.max(1)).unwrap_or(u32::MAX))
         });
-        Placing { unknown: vec![0; used.len()], used, usual }
+        let mut unknown = vec![0; used.len()];
+        for slot in self.slots.iter().filter(|slot| slot.mean.size() <= 0.0) {
+            if let Some(count) = unknown.get_mut(slot.owner as usize) {
+                *count += 1;
+            }
+        }
+        Placing { used, usual, unknown }
     }
 
     /// Leaves those that have the least of the bundle's anti-affinity group.

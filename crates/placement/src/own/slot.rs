@@ -124,7 +124,8 @@ impl Slot {
         if self.samples == 0 || mean <= 0.0 {
             let was_known = self.samples > 0 && size > 0.0;
             self.assume(sample);
-            self.samples = 1;
+            // The first sample after an idle period covers only part of its interval, so the next one replaces it.
+            self.samples = u16::from(!was_known);
             return if was_known { News::Changed(sample) } else { News::Wavered(0.0) };
         }
         let ratio = size / (mean * self.level);

@@ -4,8 +4,12 @@
 use serde::{Deserialize, Serialize};
 
 use super::broker::Broker;
+use super::budget::MoveLog;
+use super::churn::Churn;
 use super::excursion::Excursions;
+use super::history::History;
 use super::names::Key;
+use super::payoff::Payoff;
 use super::slot::{Slot, Traffic};
 use super::surge::Surges;
 use super::wavering::Wavering;
@@ -29,6 +33,22 @@ struct Head {
     wavering: Wavering,
     slots: usize,
     details: usize,
+    #[serde(default)]
+    track_record: TrackRecord,
+}
+
+/// What is known of past load and past moves. Snapshots of the first release lack it.
+#[derive(Default, Serialize, Deserialize)]
+struct TrackRecord {
+    observed_since: u32,
+    latest_frame: u32,
+    searched_frame: u32,
+    total_size: f64,
+    churn: Churn,
+    payoff: Payoff,
+    move_log: MoveLog,
+    /// Empty while the load is steady, because no decision depends on it then.
+    history: History,
 }
 
 /// The bytes of a slot's key. They are apart, each beside the same byte of other keys: where brokers have bundles of many
@@ -101,7 +121,18 @@ pub(super) fn write(balancer: &OwnBalancer) -> Vec<u8> {
         wavering: balancer.wavering,
         slots: balancer.slots.len(),
         details: details.len(),
+        track_record: TrackRecord {
+            observed_since: balancer.observed_since,
+            latest_frame: balancer.latest_frame,
+            searched_frame: balancer.searched_frame,
+            total_size: balancer.total_size,
+            churn: balancer.churn,
+            payoff: balancer.payoff.clone(),
+            move_log: balancer.move_log.clone(),
+            history: if balancer.is_bursty() { balancer.history.clone() } else { History::default() },
+        },
     };
+    let history = &head.track_record.history;
     let head = serde_json::to_vec(&head).unwrap_or_default();
     let count = balancer.slots.len();
     let mut bytes = Vec::with_capacity(8 + head.len() + count * SLOT + details.len() * 72);
@@ -123,6 +154,7 @@ pub(super) fn write(balancer: &OwnBalancer) -> Vec<u8> {
         detail.buckets.iter().for_each(|bucket| bytes.extend(bucket.to_le_bytes()));
         bytes.extend(detail.largest_topic.to_le_bytes());
     }
+    history.write_samples(&mut bytes);
     bytes
 }
 
@@ -149,9 +181,8 @@ pub(super) fn read(bytes: &[u8]) -> Result<OwnBalancer, Unreadable> {
     let slots = count.checked_mul(SLOT).ok_or(Unreadable::Length)?;
     let (body, details) = body.split_at_checked(slots).ok_or(Unreadable::Length)?;
     let entry = 4 * (BUCKETS + 2);
-    if head.details.checked_mul(entry) != Some(details.len()) {
-        return Err(Unreadable::Length);
-    }
+    let (details, samples) = details.split_at_checked(head.details.saturating_mul(entry)).ok_or(Unreadable::Length)?;
+    let past = head.track_record;
     let word = |bytes: &[u8], at: usize| {
         bytes.get(at..at + 4).and_then(|word| word.try_into().ok()).map_or(0, u32::from_le_bytes)
     };
@@ -166,6 +197,14 @@ pub(super) fn read(bytes: &[u8]) -> Result<OwnBalancer, Unreadable> {
         futile: head.futile,
         surges: head.surges,
         wavering: head.wavering,
+        observed_since: past.observed_since,
+        latest_frame: past.latest_frame,
+        searched_frame: past.searched_frame,
+        total_size: past.total_size,
+        churn: past.churn,
+        payoff: past.payoff,
+        move_log: past.move_log,
+        history: past.history.with_samples(samples).ok_or(Unreadable::Length)?,
         ..OwnBalancer::default()
     };
     let key = |(namespace, lower, upper): (u32, u32, u32)| Key { namespace, lower, upper };

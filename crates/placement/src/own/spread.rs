@@ -11,13 +11,16 @@ const LIFT: f64 = 0.1;
 /// A bundle is cut if it has more than so many parts.
 const PARTS: f64 = 2.0;
 
+/// Seconds for which surges are observed before a bundle is split because of them.
+const MIN_OBSERVATION: u32 = 240;
+
 impl OwnBalancer {
     /// Cuts the large bundles and gives their parts to other brokers, if that is worth `price`. The planner sees the parts where
     /// they are to be, as something that stays there. Returns the moves, and what they take off a
     /// broker on average.
     pub(super) fn spread(&self, view: &mut View, bound: f64, price: f64) -> (Vec<Step>, f64) {
         let height = self.surges.height();
-        if height <= 0.0 || self.details.is_empty() {
+        if height <= 0.0 || self.details.is_empty() || self.observed_for() < MIN_OBSERVATION {
             return (Vec::new(), 0.0);
         }
         let part = LIFT * bound / height;

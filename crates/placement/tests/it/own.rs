@@ -444,3 +444,27 @@ fn a_cut_outside_the_bundle_makes_no_parts() {
     let mut lonely = Cluster::new(1, []);
     assert_eq!(lonely.decide().explanation.blocked, Some(Block::TooFewBrokers));
 }
+
+#[test]
+fn plans_for_bursty_load_replay_from_their_records() {
+    let mut cluster = Cluster::new(3, names("t/n", 30).into_iter().enumerate().map(|(i, name)| (name, i % 2, 0.02)));
+    let (mut rng, mut book) = (StdRng::seed_from_u64(1), RecordBook::new("plerion", usize::MAX));
+    for _ in 0..40 {
+        cluster.bundles.values_mut().for_each(|(_, load)| *load = rng.random_range(0.01..0.04));
+        cluster.watch(10);
+    }
+    let plan = book.decide(&mut cluster.leader, &cluster.constraints.get(), cluster.now, &mut rng);
+    assert!(!plan.moves.is_empty() && plan.explanation.limits.iter().any(|(name, _)| name == "expected gain"));
+    assert_eq!(book.records().next_back().unwrap().replay(&Registry::default()).unwrap(), plan);
+}
+
+#[test]
+fn idle_bundles_are_spread_when_reports_arrive_between_placements() {
+    let mut cluster = Cluster::new(3, []);
+    let mut owners = BTreeSet::new();
+    for name in names("t/n", 3) {
+        cluster.watch(1);
+        owners.extend(place(&mut cluster, &[name]).into_keys());
+    }
+    assert_eq!(owners.len(), 3);
+}
