@@ -21,6 +21,8 @@ pub(crate) enum Stream {
     Phase,
     Policy,
     Scenario,
+    Burst,
+    OnOff,
 }
 
 /// A source of random numbers that are computed, not drawn in order.

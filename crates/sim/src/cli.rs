@@ -11,21 +11,25 @@ use plerion_placement::balancer::Profile;
 use plerion_placement::{Registry, UnknownPolicy};
 
 use crate::output::{self, Format};
-use crate::run::{ORACLE, Run, Surroundings, run};
-use crate::scenario::{Scenario, ScenarioError, random};
+use crate::run::{Run, Surroundings, profile, run};
+use crate::scenario::{Scenario, ScenarioError, bundled_names, random};
 
 const POLICIES: &str = "plerion,transfer-shedder,threshold,overload,uniform,avg,simple";
 
 const HELP: &str = "\
-A policy is a whole load manager by its name; NAME@fast runs it at Plerion's clocks instead of Pulsar's.
-The name oracle is a leader that knows all true loads: what it reaches is what can be reached.
-docs/balancing.md explains every figure. Ctrl-C ends the run and prints what there is so far.";
+A policy is a complete load manager; NAME@fast runs it at Plerion's intervals instead of Pulsar's.
+Two baselines are available as policies: none never moves a bundle, and oracle knows the true load.
+docs/simulator.md explains every metric. Ctrl-C stops the run and prints the results so far.";
 
-/// Run balancing policies on a simulated cluster and print what they do.
+fn after_help() -> String {
+    format!("{HELP}\n\nBundled scenarios: {}.", bundled_names().collect::<Vec<_>>().join(", "))
+}
+
+/// Run balancing policies on a simulated cluster and compare the results.
 #[derive(Debug, Args)]
-#[command(after_help = HELP)]
+#[command(after_help = after_help())]
 pub struct SimulateArgs {
-    /// Scenario files.
+    /// Scenario files, or names of bundled scenarios.
     #[arg(value_name = "SCENARIO", required_unless_present = "random")]
     pub scenarios: Vec<PathBuf>,
 
@@ -33,31 +37,31 @@ pub struct SimulateArgs {
     #[arg(long, value_name = "NAMES", value_delimiter = ',', default_value = POLICIES)]
     pub policy: Vec<String>,
 
-    /// Seed of everything that is left to chance.
+    /// Random seed.
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub seed: u64,
 
-    /// Run N scenarios made up from the seeds from --seed on, besides the files.
+    /// Also run N random scenarios, generated from consecutive seeds starting at --seed.
     #[arg(long, value_name = "N")]
     pub random: Option<u64>,
 
-    /// How results are printed.
+    /// Output format.
     #[arg(long, value_name = "FORMAT", default_value = "table")]
     pub format: Format,
 
-    /// Write a page with charts, too.
+    /// Also write an HTML report with charts.
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
 
-    /// Say on the standard error output what each cycle that moved something went by.
+    /// Print the inputs of every plan to standard error.
     #[arg(long)]
     pub explain: bool,
 
-    /// Leave out times, so that the same seed prints the same bytes.
+    /// Omit timings, so that the output is reproducible.
     #[arg(long)]
     pub no_timing: bool,
 
-    /// Report no progress on the standard error output.
+    /// Do not report progress on standard error.
     #[arg(long)]
     pub quiet: bool,
 }
@@ -72,7 +76,7 @@ pub enum SimulateError {
     #[error(transparent)]
     Policy(#[from] UnknownPolicy),
     /// The page cannot be written.
-    #[error("cannot write {}: {cause}", path.display())]
+    #[error("failed to write {}: {cause}", path.display())]
     Page {
         /// Its path.
         path: PathBuf,
@@ -98,12 +102,8 @@ pub struct Tools<'a> {
 /// # Errors
 /// [`SimulateError`]; the arguments or the scenario have to be corrected.
 pub fn simulate(args: &SimulateArgs, tools: &Tools<'_>) -> Result<String, SimulateError> {
-    let profile = |name: &String| {
-        let mut profile = tools.registry.profile(if name == ORACLE { "plerion" } else { name })?;
-        profile.name.clone_from(name);
-        Ok(profile)
-    };
-    let profiles = args.policy.iter().map(profile).collect::<Result<Vec<_>, UnknownPolicy>>()?;
+    let profiles =
+        args.policy.iter().map(|name| profile(tools.registry, name)).collect::<Result<Vec<_>, UnknownPolicy>>()?;
     let mut scenarios = args.scenarios.iter().map(|path| Ok((Scenario::read(path)?, args.seed)));
     let scenarios = scenarios.by_ref().collect::<Result<Vec<_>, ScenarioError>>()?;
     let made_up = (0..args.random.unwrap_or(0)).map(|number| args.seed.wrapping_add(number));

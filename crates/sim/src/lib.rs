@@ -9,8 +9,9 @@ mod measure;
 pub mod output;
 mod run;
 pub mod scenario;
+mod trace;
 mod world;
 
 pub use cli::{SimulateArgs, SimulateError, Tools, simulate};
 pub use measure::{HostsAt, Outcome, Sample, Series, Timing};
-pub use run::{Run, Surroundings, run};
+pub use run::{Run, Surroundings, profile, run};

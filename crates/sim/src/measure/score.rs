@@ -48,7 +48,7 @@ pub(crate) struct Tally {
     pub(crate) bytes_per_bundle: Option<f64>,
 }
 
-/// What a policy made of a scenario. `docs/balancing.md` explains every figure.
+/// What a policy made of a scenario. `docs/simulator.md` explains every figure.
 #[derive(Clone, Debug, Serialize)]
 pub struct Outcome {
     /// Name of the policy.

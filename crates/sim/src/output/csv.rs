@@ -7,13 +7,13 @@ use crate::measure::Outcome;
 /// One line for each result, under the names that the JSON form has.
 pub(super) fn render(outcomes: &[Outcome]) -> String {
     let rows: Vec<Vec<(String, String)>> = outcomes.iter().map(cells).collect();
-    let Some(first) = rows.iter().max_by_key(|row| row.len()) else { return String::new() };
-    let mut text = first.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(",") + "\n";
-    for row in &rows {
-        text += &row.iter().map(|(_, value)| value.as_str()).collect::<Vec<_>>().join(",");
-        text.push('\n');
+    let Some(widest) = rows.iter().max_by_key(|row| row.len()) else { return String::new() };
+    let header: Vec<&String> = widest.iter().map(|(name, _)| name).collect();
+    let mut writer = csv::WriterBuilder::new().flexible(true).from_writer(Vec::new());
+    for record in std::iter::once(header).chain(rows.iter().map(|row| row.iter().map(|(_, value)| value).collect())) {
+        writer.write_record(record).expect("writing to memory cannot fail");
     }
-    text
+    String::from_utf8_lossy(&writer.into_inner().expect("writing to memory cannot fail")).into_owned()
 }
 
 fn cells(outcome: &Outcome) -> Vec<(String, String)> {
@@ -31,7 +31,8 @@ fn cells(outcome: &Outcome) -> Vec<(String, String)> {
 fn cell(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
-        Value::String(text) if text.contains([',', '"', '\n']) => format!("\"{}\"", text.replace('"', "\"\"")),
+        // A spreadsheet would evaluate the text as a formula.
+        Value::String(text) if text.starts_with(['=', '+', '-', '@', '\t', '\r']) => format!("'{text}"),
         Value::String(text) => text.clone(),
         other => other.to_string(),
     }

@@ -14,7 +14,7 @@ use super::footprint::{self, Footprint};
 use super::movers::{self, Movers};
 use super::oracle::{ORACLE, Oracle};
 use super::transport::Transport;
-use super::{Run, Surroundings};
+use super::{NONE, Run, Surroundings};
 use crate::chance::{Chance, Stream};
 use crate::measure::{Bound, Label, Series, Snapshot, Tally, lower_bound, score};
 use crate::scenario::{Scenario, ScenarioError};
@@ -297,6 +297,7 @@ impl<'a> Engine<'a> {
         let plan = match &mut self.oracle {
             Some(_) if !self.movers.is_idle() => Plan::default(),
             Some(oracle) => oracle.decide(&self.world),
+            None if self.profile.name == NONE => Plan::default(),
             None => self.balancer.decide(&rules.get(), at, &mut self.rng),
         };
         let took = surroundings.clock.monotonic().saturating_sub(started);

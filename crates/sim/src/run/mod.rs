@@ -12,11 +12,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use plerion_clock::Clock;
 use plerion_placement::balancer::Profile;
 use plerion_placement::explain::Plan;
+use plerion_placement::{Registry, UnknownPolicy};
 
 use self::engine::Engine;
 pub(crate) use self::oracle::ORACLE;
 use crate::measure::{Outcome, Series};
 use crate::scenario::{Scenario, ScenarioError};
+
+/// The name of the baseline that places unowned bundles and never moves or splits one.
+const NONE: &str = "none";
 
 /// What a run came to.
 #[derive(Clone, Debug)]
@@ -41,6 +45,16 @@ pub struct Surroundings<'a> {
     pub watch: &'a mut dyn FnMut(f64, &Plan),
     /// How many bytes this process has allocated, where somebody counts.
     pub allocated: Option<fn() -> u64>,
+}
+
+/// Finds a policy of the registry, or one of the baselines `none` and `oracle`.
+///
+/// # Errors
+/// [`UnknownPolicy`].
+pub fn profile(registry: &Registry, name: &str) -> Result<Profile, UnknownPolicy> {
+    let mut profile = registry.profile(if [NONE, ORACLE].contains(&name) { "plerion" } else { name })?;
+    name.clone_into(&mut profile.name);
+    Ok(profile)
 }
 
 /// Runs a policy on a scenario. The same scenario, policy and seed give the same figures, times aside.

@@ -1,7 +1,24 @@
 //! What one value alone does not show to be wrong.
 
+use serde::{Deserialize, Deserializer, de};
+
 use super::events::Action;
-use super::{Scenario, ScenarioError};
+use super::{Scenario, ScenarioError, Seconds};
+
+/// The most hosts in a scenario, including those that join.
+const MAX_HOSTS: usize = 10_000;
+
+/// The shortest scenario: the cluster is sampled at this interval.
+const MIN_DURATION: Seconds = Seconds(5.0);
+
+/// Deserializes the duration of a scenario.
+pub(super) fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Seconds, D::Error> {
+    let duration = Seconds::deserialize(deserializer)?;
+    if duration < MIN_DURATION {
+        return Err(de::Error::custom(format_args!("the duration is too short: write at least {MIN_DURATION}")));
+    }
+    Ok(duration)
+}
 
 pub(super) fn check(scenario: &Scenario, text: &str) -> Result<(), ScenarioError> {
     let start = scenario.host_count();
@@ -30,6 +47,10 @@ pub(super) fn check(scenario: &Scenario, text: &str) -> Result<(), ScenarioError
         let joined = scenario.events.iter().map(|event| event.get_ref()).filter(|event| event.at <= at);
         start + joined.filter_map(|event| event.join.as_ref()).map(|group| group.count.0 as usize).sum::<usize>()
     };
+    if there_at(scenario.duration) > MAX_HOSTS {
+        let message = format!("the scenario has {} hosts: write at most {MAX_HOSTS}", there_at(scenario.duration));
+        return Err(ScenarioError::at(text, &scenario.hosts.span(), message));
+    }
     for event in &scenario.events {
         let (span, event) = (event.span(), event.get_ref());
         let wrong = |message: String| Err(ScenarioError::at(text, &event.action.span(), message));

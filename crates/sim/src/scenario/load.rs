@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use serde::Deserialize;
 use toml::Spanned;
 
+use super::bursts::{Bursts, OnOff};
 use super::values::{Amount, Count, Level, Seconds, Share, Usage};
 
 /// How much load each bundle has, before anything changes it.
@@ -181,6 +182,10 @@ pub struct Load {
     pub diurnal: Option<Diurnal>,
     /// Noise.
     pub noise: Option<Noise>,
+    /// Heavy-tailed bursts.
+    pub bursts: Option<Bursts>,
+    /// Load that switches on and off.
+    pub on_off: Option<OnOff>,
     /// Bundles that change from one moment to the next, and stay changed.
     pub step: Vec<Step>,
     /// Crowds that come and go.
@@ -289,9 +294,8 @@ pub struct Growth {
     pub namespaces: Share,
 }
 
-/// Recorded load. The file has the columns `seconds,bundle,broker,rate_in,rate_out,bytes_in,bytes_out`, the numbers per
-/// second, sorted by time; a bundle keeps its load until its next line. `broker` counts the hosts from 0 and matters in
-/// a bundle's first line.
+/// Recorded load: a CSV file with the columns `seconds,bundle,broker,rate_in,rate_out,bytes_in,bytes_out`.
+/// `docs/simulator.md` describes the accepted forms.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct TraceFile {

@@ -1,5 +1,7 @@
 //! What is simulated: the text of a scenario file, read and checked.
 
+mod bundled;
+mod bursts;
 mod check;
 mod error;
 mod events;
@@ -8,6 +10,9 @@ mod load;
 mod random;
 mod values;
 
+pub use bundled::bundled_names;
+pub(crate) use bundled::read_file;
+pub use bursts::{Bursts, OnOff, Scope};
 pub use error::ScenarioError;
 pub use events::{Action, Event};
 pub use hosts::HostGroup;
@@ -31,6 +36,7 @@ pub struct Scenario {
     #[serde(default)]
     pub about: String,
     /// How long it is simulated.
+    #[serde(deserialize_with = "check::duration")]
     pub duration: Seconds,
     /// How long a broker has to be silent before the cluster takes it for dead.
     #[serde(default = "default_session_timeout")]
@@ -69,13 +75,13 @@ fn default_late() -> Seconds {
 }
 
 impl Scenario {
-    /// Reads a scenario file. A trace it names is looked for beside it.
+    /// Reads a scenario file, or the bundled scenario of this name. A trace it names is looked for beside it.
     ///
     /// # Errors
     /// [`ScenarioError`]; it names the line, and what would be accepted there.
     pub fn read(path: &Path) -> Result<Self, ScenarioError> {
-        let text = std::fs::read_to_string(path)
-            .map_err(|cause| ScenarioError::Unreadable { path: path.to_owned(), cause })?;
+        let path = &bundled::resolve(path);
+        let text = String::from_utf8_lossy(&read_file(path)?).into_owned();
         let mut scenario = Self::parse(&text).map_err(|error| error.in_file(path))?;
         scenario.name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
         if let (Some(trace), Some(folder)) = (&mut scenario.load.trace, path.parent()) {

@@ -3,7 +3,7 @@
 use toml::Spanned;
 
 use super::{Action, Amount, Bundles, Count, Diurnal, Event, Flash, HostGroup, Level, Load, Noise, Scenario};
-use super::{Seconds, Share, Sizes, Start, Step, Usage};
+use super::{Bursts, OnOff, Scope, Seconds, Share, Sizes, Start, Step, Usage};
 use crate::chance::{Chance, Stream};
 
 /// Draws one number after the other.
@@ -46,8 +46,9 @@ pub fn random(seed: u64) -> Scenario {
     let count: u32 = hosts.iter().map(|group| group.count.0).sum();
     let bundles = bundles(&mut draws, count);
     let duration = draws.between(2_400.0, 5_400.0).round();
-    let load = load(&mut draws, duration);
+    let mut load = load(&mut draws, duration);
     let events = events(&mut draws, count, duration);
+    add_bursts(&mut draws, &mut load);
     Scenario {
         name: "random".to_owned(),
         about: String::new(),
@@ -149,6 +150,24 @@ fn load(draws: &mut Draws, duration: f64) -> Load {
         });
     }
     load
+}
+
+/// Makes three scenarios in ten bursty, on a time scale from seconds to an hour.
+fn add_bursts(draws: &mut Draws, load: &mut Load) {
+    let length = Seconds(draws.scale(3.0, 3_600.0));
+    let per = if draws.happens(0.3) { Scope::Namespace } else { Scope::Bundle };
+    match draws.unit() {
+        kind if kind < 0.15 => {
+            let every = Seconds(length.0 * draws.scale(20.0, 100.0));
+            let (factor, tail) = (Amount(draws.between(1.5, 3.0)), Amount(draws.between(1.2, 2.5)));
+            load.bursts = Some(Bursts { every, length, factor, tail, per });
+        }
+        kind if kind < 0.3 => {
+            let (off, idle) = (Seconds(length.0 * draws.scale(0.5, 3.0)), Some(Share(draws.between(0.0, 0.4))));
+            load.on_off = Some(OnOff { on: length, off, idle, per });
+        }
+        _ => {}
+    }
 }
 
 fn events(draws: &mut Draws, hosts: u32, duration: f64) -> Vec<Spanned<Event>> {

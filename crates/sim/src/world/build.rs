@@ -23,7 +23,13 @@ use crate::scenario::{Bundles, Scenario, ScenarioError, Sizes};
 pub(crate) fn build(scenario: &Scenario, seed: u64) -> Result<World, ScenarioError> {
     let chance = Chance::new(seed);
     let bundles = &scenario.bundles;
-    let trace = scenario.load.trace.as_ref().map(|trace| Trace::read(&trace.file)).transpose()?;
+    let trace = scenario
+        .load
+        .trace
+        .as_ref()
+        .map(|trace| crate::trace::read(&trace.file, scenario))
+        .transpose()?
+        .map(Trace::new);
     let hosts = hosts(scenario);
     let total = hosts.iter().fold(Resources::default(), |sum, host| sum + host.capacity);
     let (namespaces, mut roots, names) = match &trace {
@@ -65,9 +71,8 @@ pub(crate) fn build(scenario: &Scenario, seed: u64) -> Result<World, ScenarioErr
     add_bundles(&mut world, names, bundles, chance);
     match &trace {
         Some(trace) => {
-            let count = u32::try_from(world.hosts.len()).unwrap_or(1);
             for (bundle, (_, host)) in (0..).zip(&trace.bundles) {
-                world.give(bundle, Some(*host % count));
+                world.give(bundle, Some(*host));
             }
         }
         None => start::place(&mut world, bundles, chance),
@@ -184,10 +189,9 @@ fn weights(bundles: &Bundles, count: usize, chance: Chance) -> Vec<f64> {
 }
 
 fn set_traced_loads(trace: &mut Trace, roots: &mut [Root], costs: &[f64], bundles: &Bundles, total: &Resources) {
-    let mut firsts: Vec<([f64; 2], [f64; 2])> = vec![([0.0; 2], [0.0; 2]); roots.len()];
-    trace.firsts().for_each(|line| firsts[line.root as usize] = (line.rates, line.bytes));
-    let messages: f64 = firsts.iter().zip(costs).map(|((rates, _), cost)| rates.iter().sum::<f64>() * cost).sum();
-    let bytes: f64 = firsts.iter().map(|(_, bytes)| bytes.iter().sum::<f64>()).sum();
+    let lines = trace.reference_lines();
+    let messages: f64 = lines.iter().zip(costs).map(|(line, cost)| line.rates.iter().sum::<f64>() * cost).sum();
+    let bytes: f64 = lines.iter().map(|line| line.bytes.iter().sum::<f64>()).sum();
     let per_message = bundles.cpu.0 * total.0[CPU] / messages.max(1e-9);
     let per_byte = bundles.memory.0 * total.0[MEMORY] / bytes.max(1e-9);
     trace.costs = costs.iter().map(|cost| [per_message * cost, per_byte]).collect();

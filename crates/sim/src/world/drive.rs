@@ -1,5 +1,6 @@
 //! How the load of bundles changes over time.
 
+use super::bursts::Generator;
 use super::trace::Trace;
 use super::{Namespace, Root};
 use crate::chance::{Chance, Stream};
@@ -20,6 +21,7 @@ pub(super) struct Drive {
     growth: Option<Growth>,
     flash: Vec<Flash>,
     noise: Option<Wavering>,
+    bursts: Vec<Generator>,
     steps: Vec<StepAt>,
     trace: Option<Trace>,
     /// What each namespace's load is multiplied by.
@@ -38,6 +40,7 @@ impl Drive {
             growth: load.growth.clone(),
             flash: load.flash.clone(),
             noise: load.noise.clone().map(Wavering::new),
+            bursts: Generator::all(load),
             steps,
             trace,
             of_namespaces: Vec::new(),
@@ -79,13 +82,17 @@ impl Drive {
             noise.advance(now, roots, namespaces, self.chance);
             changed = true;
         }
+        for bursts in &mut self.bursts {
+            changed |= bursts.advance(now, roots.len(), namespaces.len(), self.chance);
+        }
         if changed {
             self.factors.resize(roots.len(), 1.0);
             for ((index, root), factor) in (0..).zip(roots.iter()).zip(&mut self.factors) {
                 let of_namespace = self.of_namespaces.get(root.namespace as usize).copied().unwrap_or(1.0);
                 let of_step = self.of_steps.get(index).copied().unwrap_or(1.0);
                 let of_noise = self.noise.as_ref().map_or(1.0, |noise| noise.factor(index, root, namespaces));
-                *factor = (of_namespace * of_step * of_noise) as f32;
+                let of_bursts: f64 = self.bursts.iter().map(|bursts| bursts.factor(index, root)).product();
+                *factor = (of_namespace * of_step * of_noise * of_bursts) as f32;
             }
         }
         changed || traced

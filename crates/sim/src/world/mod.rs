@@ -2,6 +2,7 @@
 //! but what [`measure`](World::measure) reports.
 
 mod build;
+mod bursts;
 mod drive;
 mod hosts;
 mod measure;

@@ -1,22 +1,11 @@
 //! Recorded load of a real cluster.
 
-use std::collections::HashMap;
-use std::path::Path;
-
 use super::Root;
 use super::vector::{CPU, IN, MEMORY, OUT};
-use crate::scenario::ScenarioError;
+use crate::trace::{Line, Recording};
 
-const COLUMNS: [&str; 7] = ["seconds", "bundle", "broker", "rate_in", "rate_out", "bytes_in", "bytes_out"];
-
-/// One line: what a bundle does from a moment on.
-#[derive(Clone, Debug)]
-pub(super) struct Line {
-    pub(super) at: f64,
-    pub(super) root: u32,
-    pub(super) rates: [f64; 2],
-    pub(super) bytes: [f64; 2],
-}
+/// A trace starts nearly idle if its first lines have less than this share of its mean load.
+const IDLE_START: f64 = 0.25;
 
 /// The lines of a trace and how far they have been followed.
 #[derive(Clone, Debug)]
@@ -30,64 +19,28 @@ pub(super) struct Trace {
 }
 
 impl Trace {
-    pub(super) fn read(path: &Path) -> Result<Self, ScenarioError> {
-        let unreadable = |cause: csv::Error| match cause.into_kind() {
-            csv::ErrorKind::Io(cause) => ScenarioError::Unreadable { path: path.to_owned(), cause },
-            other => ScenarioError::Trace { path: path.to_owned(), line: 1, message: format!("{other:?}") },
-        };
-        let mut reader =
-            csv::ReaderBuilder::new().flexible(true).trim(csv::Trim::All).from_path(path).map_err(unreadable)?;
-        let wrong = |line: u64, message: String| ScenarioError::Trace { path: path.to_owned(), line, message };
-        let headers = reader.headers().map_err(unreadable)?;
-        if headers.iter().ne(COLUMNS) {
-            let found = headers.iter().collect::<Vec<_>>().join(",");
-            return Err(wrong(1, format!("the columns are {found}: write {}", COLUMNS.join(","))));
-        }
-        let mut bundles: Vec<(String, u32)> = Vec::new();
-        let mut known: HashMap<String, u32> = HashMap::new();
-        let mut lines: Vec<Line> = Vec::new();
-        for record in reader.records() {
-            let record = record.map_err(unreadable)?;
-            let line = record.position().map_or(0, csv::Position::line);
-            if record.len() != COLUMNS.len() {
-                return Err(wrong(line, format!("{} values: write {}", record.len(), COLUMNS.len())));
-            }
-            let number = |column: usize| -> Result<f64, ScenarioError> {
-                let text = &record[column];
-                text.parse().ok().filter(|value: &f64| value.is_finite() && *value >= 0.0).ok_or_else(|| {
-                    wrong(line, format!("{} is {text:?}: write a number of at least 0", COLUMNS[column]))
-                })
-            };
-            let at = number(0)?;
-            if lines.last().is_some_and(|last| last.at > at) {
-                return Err(wrong(line, "the lines are not sorted by seconds".to_owned()));
-            }
-            let host: u32 = record[2]
-                .parse()
-                .map_err(|_| wrong(line, format!("broker is {:?}: write a number of a host, from 0", &record[2])))?;
-            let name = &record[1];
-            let root = match known.get(name) {
-                Some(root) => *root,
-                None => {
-                    let root = u32::try_from(bundles.len()).unwrap_or(u32::MAX);
-                    known.insert(name.to_owned(), root);
-                    bundles.push((name.to_owned(), host));
-                    root
-                }
-            };
-            let (rates, bytes) = ([number(3)?, number(4)?], [number(5)?, number(6)?]);
-            lines.push(Line { at, root, rates, bytes });
-        }
-        if lines.is_empty() {
-            return Err(wrong(2, "there is no load in it: write at least one line".to_owned()));
-        }
-        Ok(Self { lines: lines.into(), next: 0, costs: Vec::new(), bundles })
+    pub(super) fn new(Recording { lines, bundles }: Recording) -> Self {
+        Self { lines: lines.into(), next: 0, costs: Vec::new(), bundles }
     }
 
-    /// The first line of every bundle.
-    pub(super) fn firsts(&self) -> impl Iterator<Item = &Line> {
-        let mut seen = vec![false; self.bundles.len()];
-        self.lines.iter().filter(move |line| !std::mem::replace(&mut seen[line.root as usize], true))
+    /// Returns the line of each bundle to which the scenario's CPU and memory shares refer: its first one, or its busiest
+    /// if the trace starts nearly idle.
+    pub(super) fn reference_lines(&self) -> Vec<&Line> {
+        let bytes = |line: &Line| line.bytes.iter().sum::<f64>();
+        let (mut firsts, mut busiest): (Vec<&Line>, Vec<&Line>) = (Vec::new(), Vec::new());
+        for line in self.lines.iter() {
+            match busiest.get_mut(line.root as usize) {
+                Some(busiest) if bytes(line) > bytes(busiest) => *busiest = line,
+                Some(_) => {}
+                None => {
+                    firsts.push(line);
+                    busiest.push(line);
+                }
+            }
+        }
+        let mean_at_start = firsts.iter().copied().map(bytes).sum::<f64>() / firsts.len() as f64;
+        let mean = self.lines.iter().map(bytes).sum::<f64>() / self.lines.len() as f64;
+        if mean_at_start < IDLE_START * mean { busiest } else { firsts }
     }
 
     /// Follows the trace up to `now`. Returns whether any load changed.

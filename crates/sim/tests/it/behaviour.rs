@@ -295,3 +295,10 @@ fn formats_are_named_as_they_are_asked_for() {
     let named = |name: &str| Line::parse_from(["simulate", "x.toml", "--format", name]).args.format;
     assert_eq!([named("table"), named("json"), named("csv")], [Format::Table, Format::Json, Format::Csv]);
 }
+
+#[test]
+fn csv_output_does_not_contain_formulas() {
+    let mut outcome = simulated(&UNEVEN.replace("15m", "5s"), "none", 1).outcome;
+    outcome.scenario = "=1+1,x".to_owned();
+    assert!(plerion_sim::output::render(&[outcome], Format::Csv).contains("none,1,\"'=1+1,x\","));
+}

@@ -8,13 +8,13 @@ use crate::support::simulated;
 
 const SCENARIO: &str = "duration = \"1m\"\n[[hosts]]\ncount = 2\n[bundles]\ncount = 10\n";
 
-fn handbook() -> String {
-    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/balancing.md")).unwrap()
+fn page(name: &str) -> String {
+    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs").join(name)).unwrap()
 }
 
 #[test]
 fn every_figure_has_an_entry() {
-    let handbook = handbook();
+    let handbook = page("simulator.md");
     let outcome = serde_json::to_value(simulated(SCENARIO, "threshold", 1).outcome).unwrap();
     let mut missing: Vec<String> = Vec::new();
     for (name, value) in outcome.as_object().unwrap() {
@@ -24,25 +24,25 @@ fn every_figure_has_an_entry() {
         };
         missing.extend(names.into_iter().filter(|name| !handbook.contains(&format!("| `{name}` |"))));
     }
-    assert!(missing.is_empty(), "without an entry in docs/balancing.md: {missing:?}");
+    assert!(missing.is_empty(), "without an entry in docs/simulator.md: {missing:?}");
 }
 
 #[test]
 fn every_column_of_the_table_has_an_entry() {
-    let handbook = handbook();
+    let handbook = page("simulator.md");
     let table = render(&[simulated(SCENARIO, "threshold", 1).outcome], Format::Table);
     let heading = table.lines().nth(1).unwrap();
     for column in heading.split("  ").map(str::trim).filter(|column| !column.is_empty()) {
-        assert!(handbook.contains(&format!("**{column}**")), "{column:?} has no entry in docs/balancing.md");
+        assert!(handbook.contains(&format!("**{column}**")), "{column:?} has no entry in docs/simulator.md");
     }
 }
 
 #[test]
 fn every_shipped_scenario_is_described() {
-    let handbook = handbook();
+    let handbook = page("simulator.md");
     for entry in std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios")).unwrap() {
         let name = entry.unwrap().file_name().to_string_lossy().into_owned();
-        assert!(handbook.contains(&format!("`{name}`")), "{name} is not in docs/balancing.md");
+        assert!(handbook.contains(&format!("`{name}`")), "{name} is not in docs/simulator.md");
     }
 }
 
@@ -63,7 +63,7 @@ fn decision_reasons() -> Vec<String> {
 fn every_decision_reason_has_an_entry() {
     let reasons = decision_reasons();
     assert!(["Balanced", "Sheds", "NoDestination"].iter().all(|known| reasons.iter().any(|name| name == known)));
-    let handbook = handbook();
+    let handbook = page("decision-reasons.md");
     let missing: Vec<&String> = reasons.iter().filter(|name| !handbook.contains(&format!("| `{name}` |"))).collect();
-    assert!(missing.is_empty(), "without an entry in docs/balancing.md: {missing:?}");
+    assert!(missing.is_empty(), "without an entry in docs/decision-reasons.md: {missing:?}");
 }

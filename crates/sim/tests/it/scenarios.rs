@@ -20,7 +20,9 @@ fn refused(text: &str) -> (usize, String) {
 
 #[test]
 fn a_wrong_value_is_named_with_its_line_and_what_is_accepted() {
-    let cases: [(&str, usize, &[&str]); 15] = [
+    let cases: [(&str, usize, &[&str]); 17] = [
+        (&VALID.replace("10m", "0s"), 1, &["at least 5 s"]),
+        (&VALID.replace("count = 3", "count = 10000000"), 2, &["at most 10000"]),
         ("duration = 600", 1, &["\"30s\"", "\"1h30m\""]),
         ("duration = \"soon\"", 1, &["soon", "\"30s\""]),
         ("duration = \"10m\"\npase = \"1s\"", 2, &["pase", "pace", "reports-lost", "hosts"]),
@@ -79,6 +81,7 @@ fn every_shipped_scenario_can_be_read() {
         if path.extension().is_some_and(|extension| extension == "toml") {
             let scenario = Scenario::read(&path).unwrap();
             assert!(!scenario.about.is_empty(), "{} says nothing of itself", path.display());
+            assert_eq!(Scenario::read(Path::new(&scenario.name)).unwrap().about, scenario.about, "bundled by name");
             names.push(scenario.name);
         }
     }
@@ -139,7 +142,7 @@ fn a_recorded_load_is_followed() {
 
 #[test]
 fn the_shipped_trace_runs_and_the_own_policy_spreads_it() {
-    let scenario = Scenario::read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios/trace.toml")).unwrap();
+    let scenario = Scenario::read(Path::new("trace")).unwrap();
     let outcome = |policy: &str| {
         let profile = Registry::default().profile(policy).unwrap();
         let (clock, stop) = (ManualClock::starting_at(0), AtomicBool::new(false));
@@ -164,7 +167,7 @@ fn a_wrong_line_of_a_trace_is_named() {
     let cases = [
         ("columns", "time,bundle\n".to_owned(), 1, "seconds,bundle,broker"),
         ("number", format!("{header}{good}6,t/n/0x00000000_0xffffffff,0,x,1,1,1\n"), 3, "rate_in"),
-        ("order", format!("{header}{good}4,t/n/0x00000000_0xffffffff,0,1,1,1,1\n"), 3, "sorted"),
+        ("host", format!("{header}{good}6,t/m/0x00000000_0xffffffff,9,1,1,1,1\n"), 3, "only 2 hosts"),
         ("short", format!("{header}{good}6,t/n\n"), 3, "7"),
         ("empty", header.to_owned(), 2, "at least one line"),
     ];
