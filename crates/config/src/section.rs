@@ -5,6 +5,7 @@ mod bookkeeper;
 mod bus;
 mod cluster;
 mod deduplication;
+mod event_store;
 mod links;
 mod load_manager;
 mod network;
@@ -22,6 +23,7 @@ pub use bookkeeper::BookKeeper;
 pub use bus::{Bus, BusDurability, BusPickStrategy, BusTls};
 pub use cluster::Cluster;
 pub use deduplication::Deduplication;
+pub use event_store::EventStore;
 pub use links::Links;
 pub use load_manager::LoadManager;
 pub use network::{Bind, Network};
@@ -54,4 +56,5 @@ pub(crate) const ALL: &[&[Key]] = &[
     Storage::KEYS,
     BookKeeper::KEYS,
     Bus::KEYS,
+    EventStore::KEYS,
 ];

@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 
 use crate::kind::Kind;
 use crate::section::{
-    Balancing, BookKeeper, Bus, Cluster, Deduplication, Links, LoadManager, Network, Rates, Retention, Security,
-    Shedding, Splitting, Storage, Subscriptions, Topics,
+    Balancing, BookKeeper, Bus, Cluster, Deduplication, EventStore, Links, LoadManager, Network, Rates, Retention,
+    Security, Shedding, Splitting, Storage, Subscriptions, Topics,
 };
 use crate::source::Assignment;
 use crate::{Key, Origin, Problem, Problems, key};
@@ -82,6 +82,8 @@ pub struct Settings {
     pub bookkeeper: BookKeeper,
     /// The server bus.
     pub bus: Bus,
+    /// The event store behind the server bus.
+    pub event_store: EventStore,
     texts: Texts,
 }
 
@@ -126,6 +128,7 @@ impl Settings {
         let storage = Storage::read(&texts, &mut problems);
         let bookkeeper = BookKeeper::read(&texts, &mut problems);
         let bus = Bus::read(&texts, &mut problems);
+        let event_store = EventStore::read(&texts, &mut problems);
 
         let mut conflicts = Vec::new();
         if let (Some(network), Some(security)) = (&network, &security) {
@@ -168,11 +171,13 @@ impl Settings {
                 storage: storage?,
                 bookkeeper: bookkeeper?,
                 bus: bus?,
+                event_store: event_store?,
                 texts,
             })
         };
         let settings = whole().expect("a section that cannot be read adds a problem");
         problems.extend(Bus::conflicts(&settings).into_iter().map(Problem::Conflict));
+        problems.extend(EventStore::conflict(&settings).map(|conflict| Problem::Conflict(conflict.to_owned())));
         if problems.is_empty() { Ok(settings) } else { Err(Problems(problems)) }
     }
 

@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use plerion_admin::{Extensions, Source};
 use plerion_bus::{Bus, StartError, Storage};
+use plerion_bus_services::Services;
 use plerion_config::{Settings, section};
 
 use crate::failure::Failure;
 
 mod config;
 mod metrics;
+mod services;
 
 /// The ledger cache of the bus. It rarely reads what it writes, so it takes no share of the topics' cache.
 pub(crate) const LEDGER_CACHE_BYTES: usize = 4 << 20;
@@ -19,6 +21,7 @@ pub(crate) const LEDGER_CACHE_BYTES: usize = 4 << 20;
 /// A bus that is accepting connections.
 pub(crate) struct RunningBus {
     bus: Bus,
+    services: Services,
     shutdown_deadline: Duration,
 }
 
@@ -27,7 +30,8 @@ impl RunningBus {
     pub(crate) async fn start(settings: &Settings, storage: Storage) -> Result<Option<Self>, Failure> {
         let Some(host) = section::Bus::host(settings) else { return Ok(None) };
         let config = config::from_settings(settings, host, &storage.clock)?;
-        let bus = match Bus::bind(config, storage.clock.clone(), Some(storage)).await {
+        let clock = storage.clock.clone();
+        let bus = match Bus::bind(config, clock.clone(), Some(storage.clone())).await {
             Ok(bus) => bus,
             Err(error @ StartError::Bind { .. }) if !section::Bus::is_configured(settings) => {
                 tracing::warn!(event = %"bus_not_started", %error, "continuing without the bus; set evento.server.bus.port");
@@ -35,25 +39,33 @@ impl RunningBus {
             }
             Err(error) => return Err(Failure::System { what: "start the bus", cause: io::Error::other(error) }),
         };
+        let services = Services::start(bus.facade(), services::config(settings, storage), clock)
+            .await
+            .map_err(|error| Failure::System { what: "start the bus", cause: io::Error::other(error) })?;
         bus.serve();
-        Ok(Some(Self { bus, shutdown_deadline: settings.bus.shutdown_deadline }))
+        Ok(Some(Self { bus, services, shutdown_deadline: settings.bus.shutdown_deadline }))
     }
 
-    /// Adds the bus to the admin API's readiness checks and metrics.
+    /// Adds the bus to the admin API's routes, readiness checks and metrics.
     pub(crate) fn expose(&self, extensions: Extensions, sources: &mut Vec<Arc<dyn Source>>) -> Extensions {
         let facade = self.bus.facade();
         sources.push(Arc::new(metrics::BusMetrics(facade.clone())));
-        extensions.readiness(move || facade.health().reason.map_or(Ok(()), |reason| Err(format!("bus: {reason}"))))
+        sources.push(Arc::new(services::ConsumerMetrics(self.services.consumer_meters())));
+        extensions
+            .routes("/admin/v2/bus", self.services.router())
+            .readiness(move || facade.health().reason.map_or(Ok(()), |reason| Err(format!("bus: {reason}"))))
     }
 
     pub(crate) async fn stop(self) {
         self.bus.stop(self.shutdown_deadline).await;
+        self.services.stop().await;
     }
 }
 
 /// Rejects a bus on a member of a cluster, where each broker would deduplicate on its own.
 pub(crate) fn reject_in_cluster(settings: &Settings) -> Result<(), Failure> {
-    if section::Bus::is_configured(settings) && section::Bus::host(settings).is_some() {
+    let is_configured = section::Bus::is_configured(settings) || settings.event_store.postgres_url.is_some();
+    if is_configured && section::Bus::host(settings).is_some() {
         let reason =
             "the bus runs only in `plerion standalone`; set evento.server.bus.enabled=false or remove its keys";
         return Err(config::invalid(reason.to_owned()));

@@ -1,0 +1,51 @@
+//! Settings and metrics of the bus's services: commands, the event store and the catalogue.
+
+use plerion_admin::{Exposition, Source, labels};
+use plerion_bus::Storage;
+use plerion_bus_services::{Config, ConsumerMeters, MeterKind};
+use plerion_config::Settings;
+use plerion_eventstore::{Backend, EmbeddedConfig, PostgresConfig};
+
+/// Beside the metadata store in the data directory, so that it is wiped and backed up together with it.
+const INDEX_FILE: &str = "metadata/event-index.redb";
+
+pub(super) fn config(settings: &Settings, storage: Storage) -> Config {
+    let keys = &settings.event_store;
+    let mut config = Config::new(plerion_eventstore::Config::new(backend(settings, storage)));
+    config.store.response_ttl = settings.bus.outcome_ttl;
+    config.store.cache_bytes = usize::try_from(keys.cache_bytes).unwrap_or(usize::MAX);
+    config.fetch_concurrency = u16::try_from(keys.fetch_concurrency).unwrap_or(u16::MAX);
+    config.fetch_max_age = keys.fetch_max_age.unwrap_or_default();
+    config
+}
+
+fn backend(settings: &Settings, storage: Storage) -> Backend {
+    let keys = settings.event_store.clone();
+    let Some(url) = keys.postgres_url else {
+        return Backend::Embedded(EmbeddedConfig::new(storage, settings.storage.data_directory.join(INDEX_FILE)));
+    };
+    let mut postgres = PostgresConfig::new(url);
+    postgres.user = keys.postgres_user;
+    postgres.password = keys.postgres_password;
+    postgres.trusted_certificates = keys.postgres_trust.map(Into::into);
+    postgres.lease = keys.postgres_lease;
+    Backend::Postgres(postgres)
+}
+
+pub(super) struct ConsumerMetrics(pub(super) ConsumerMeters);
+
+impl Source for ConsumerMetrics {
+    fn write(&self, to: &mut Exposition) {
+        for family in self.0.collect() {
+            let kind = match family.kind {
+                MeterKind::Gauge => "gauge",
+                MeterKind::Counter => "counter",
+            };
+            to.family(family.name, kind, family.help);
+            for sample in &family.samples {
+                let pairs: Vec<_> = sample.labels.iter().map(|(name, value)| (*name, value.as_str())).collect();
+                to.sample(family.name, &labels(&pairs), sample.value);
+            }
+        }
+    }
+}
