@@ -1,14 +1,21 @@
 //! `plerion demo`: self-contained demonstrations that clean up after themselves.
 
+mod bus;
+
 use clap::Subcommand;
 
 use crate::failure::Failure;
 
 /// The available demonstrations.
 #[derive(Debug, Subcommand)]
-pub(crate) enum Demo {}
+pub(crate) enum Demo {
+    /// Kill the server during a call between two services; the effect happens once.
+    Bus,
+}
 
 /// Runs a demonstration to completion.
 pub(crate) fn run(demo: Demo) -> Result<(), Failure> {
-    match demo {}
+    match demo {
+        Demo::Bus => Ok(bus::run()?),
+    }
 }
