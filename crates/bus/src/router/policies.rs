@@ -58,6 +58,12 @@ impl Policies {
         if self.discovered.len() > MAX_REMEMBERED_TYPES {
             self.discovered.retain(|name, _| is_registered(name));
         }
+        // A node that handles a former query in some other way may give it an effect.
+        for handler in &discovery.handlers {
+            if self.discovered.get(&*handler.handled_payload) == Some(&HandlerKind::Query) {
+                self.discovered.remove(&*handler.handled_payload);
+            }
+        }
         for handler in &discovery.handlers {
             let (name, kind) = (&*handler.handled_payload, handler.kind());
             if kind == HandlerKind::Other || self.discovered.insert(name.into(), kind) == Some(kind) {

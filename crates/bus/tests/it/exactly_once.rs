@@ -127,6 +127,15 @@ async fn queries_and_idempotent_types_run_again_after_an_indeterminate_outcome()
 }
 
 #[tokio::test]
+async fn type_that_is_no_longer_a_query_does_not_run_again() {
+    let server = Server::start().await;
+    let _old = server.join(hello("handler")).await.handling_as(HandlerKind::Query, "Work").await;
+    let mut caller = server.caller().await;
+    let work = caller.hand_over(request("Work"), &mut server.handler("handler").await).await;
+    assert_eq!(caller.response().await, caller.call(&work).await);
+}
+
+#[tokio::test]
 async fn r19_silent_handler_ends_a_claim_at_its_deadline_or_after_five_minutes() {
     let server = Server::start().await;
     let (mut caller, mut handler) = server.pair().await;
