@@ -44,6 +44,15 @@ fn unsafe_and_contradictory_settings_are_rejected() {
 }
 
 #[test]
+fn token_is_read_from_the_evento_variable_and_tokens_are_redacted() {
+    let sources = Sources::new().environment([("EVENTO_SERVER_BUS_AUTH_TOKEN".into(), "secret".into())]);
+    assert_eq!(sources.resolve().unwrap().0.bus.auth_token.as_deref(), Some("secret"));
+    for key in ["evento.server.bus.auth-token", "evento.server.bus.bundle-credentials"] {
+        assert_eq!(crate::redact(key, "a=secret"), crate::REDACTED);
+    }
+}
+
+#[test]
 fn durations_accept_spring_syntax() {
     for (text, ms) in
         [("15s", 15_000), ("7ms", 7), ("250", 250), ("2M", 120_000), ("PT1M0.5S", 60_500), ("P1DT1H", 90_000_000)]
