@@ -74,10 +74,9 @@ impl Bus {
         Ok(Self { config, facade, snapshot, start, stop, thread })
     }
 
-    /// Starts accepting connections, after everything requested through the facade so far has taken effect.
+    /// Starts accepting connections.
     pub fn serve(&self) {
-        let start = Arc::clone(&self.start);
-        self.facade.send(move |_| start.notify_one());
+        self.start.notify_one();
         self.snapshot.lock().is_listening = true;
 
         let Config { address, authentication, capacity, server_instance_id, durability, tls, .. } = &self.config;

@@ -15,8 +15,8 @@ use crate::local::LocalHandler;
 use crate::server::{Command, Snapshot};
 use crate::status::{Health, InFlight, Metrics, NodeStatus};
 
-/// A handle to a bus, usable from any thread. Operations take effect in call order. Once the bus has stopped, views are
-/// empty and calls fail.
+/// A handle to a bus, usable from any thread. Operations take effect in call order, and before anything that a peer sends
+/// afterwards. Once the bus has stopped, views are empty and calls fail.
 #[derive(Clone)]
 pub struct Facade {
     commands: mpsc::UnboundedSender<Command>,
@@ -129,7 +129,7 @@ impl Facade {
         self.send(|engine| engine.router.policies.intercept_commands(aggregate, service));
     }
 
-    pub(crate) fn send(&self, command: impl FnOnce(&mut Engine) + Send + 'static) {
+    fn send(&self, command: impl FnOnce(&mut Engine) + Send + 'static) {
         let _ = self.commands.send(Box::new(command));
     }
 

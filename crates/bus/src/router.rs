@@ -145,7 +145,7 @@ impl Router {
             Phase::Closing { .. } => return,
         };
         let adapt = |body| if wants_outcome { body } else { failure::strip_outcome(body) };
-        let is_ping_due = pings.sent(delivery, reply.size());
+        let is_ping_due = delivery.is_some_and(|delivery| pings.sent(delivery, reply.size()));
         let outbound = match reply {
             Reply::Response(body) => Outbound::Message(body),
             Reply::Failure(body) => Outbound::Message(adapt(body)),
@@ -157,7 +157,7 @@ impl Router {
         self.output.act(session, Action::Send(outbound));
         if is_ping_due {
             self.ping(session);
-        } else {
+        } else if delivery.is_some() {
             self.unconfirmed.insert(session);
         }
     }

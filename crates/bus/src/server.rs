@@ -26,13 +26,10 @@ mod shared;
 mod timers;
 mod writer;
 
-pub(crate) use shared::Snapshot;
+pub(crate) use shared::{Command, Snapshot};
 
 /// The pause after a failed accept, which usually means that file descriptors have run out.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
-
-/// An input for the engine from another thread.
-pub(crate) type Command = Box<dyn FnOnce(&mut Engine) + Send>;
 
 /// Everything that the bus thread is started with.
 pub(crate) struct Server {
@@ -49,8 +46,8 @@ pub(crate) struct Server {
 impl Server {
     pub(crate) async fn run(self, listener: TcpListener) {
         let (outcome_sender, outcomes) = mpsc::unbounded_channel();
-        let shared = Rc::new(Shared::new(self.config, self.clock, self.snapshot, outcome_sender));
-        spawn_local(apply_inputs(Rc::clone(&shared), self.commands, outcomes));
+        let shared = Rc::new(Shared::new(self.config, self.clock, self.snapshot, self.commands, outcome_sender));
+        spawn_local(apply_inputs(Rc::clone(&shared), outcomes));
         let listening = async {
             self.start.notified().await;
             listen(&shared, listener, self.storage).await
@@ -66,14 +63,10 @@ impl Server {
     }
 }
 
-async fn apply_inputs(
-    shared: Rc<Shared>,
-    mut commands: mpsc::UnboundedReceiver<Command>,
-    mut local_outcomes: mpsc::UnboundedReceiver<Envelope>,
-) {
+async fn apply_inputs(shared: Rc<Shared>, mut local_outcomes: mpsc::UnboundedReceiver<Envelope>) {
     loop {
         tokio::select! {
-            Some(command) = commands.recv() => shared.update(command),
+            Some(command) = shared.next_command() => shared.update(command),
             Some(outcome) = local_outcomes.recv() => shared.update(|engine| engine.deliver(outcome)),
             else => return,
         }
@@ -97,7 +90,7 @@ async fn listen(shared: &Rc<Shared>, listener: TcpListener, mut storage: Option<
         }
         timers.get_or_insert_with(|| spawn_local(timers::run(Rc::clone(shared))));
 
-        let link = Rc::new(shared.update(|engine| Link::new(engine.router.accept(), engine.router.now)));
+        let link = Rc::new(shared.update(|engine| Link::new(engine.router.accept(), remote, engine.router.now)));
         log_event!(info, "session_accepted", token = link.session.0, %remote);
         shared.links.borrow_mut().insert(link.session, Rc::clone(&link));
         spawn_local(connection::run(Rc::clone(shared), link, socket));

@@ -32,6 +32,9 @@ impl Router {
         let Notification { payload_type, payload, .. } = notification;
         let Some(node) = self.peer(session).map(|peer| peer.node.clone()) else {
             self.counters.protocol_errors += 1;
+            if payload_type == payload::DISCOVERY {
+                log_event!(warn, "discovery_before_handshake");
+            }
             return log_event!(warn, "notification_before_handshake", "type" = excerpt(&payload_type));
         };
         let event = match &*payload_type {

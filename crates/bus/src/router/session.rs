@@ -103,8 +103,8 @@ pub(super) struct Pings {
 
 impl Pings {
     /// Counts a reply, and returns whether a Ping should follow it at once.
-    pub(super) fn sent(&mut self, delivery: Option<u64>, bytes: usize) -> bool {
-        self.last_delivery = delivery.unwrap_or(self.last_delivery);
+    pub(super) fn sent(&mut self, delivery: u64, bytes: usize) -> bool {
+        self.last_delivery = delivery;
         self.replies_since_ping += 1;
         self.bytes_since_ping += bytes;
         self.replies_since_ping >= CONFIRM_AFTER_REPLIES || self.bytes_since_ping >= CONFIRM_AFTER_BYTES

@@ -105,6 +105,7 @@ impl<'a> Reader<'a> {
         let mut buffer = self.shared.read_buffer.borrow_mut();
         let mut buffer = ReadBuf::new(&mut buffer);
         ready!(Pin::new(input).poll_read(context, &mut buffer))?;
+        self.shared.apply_pending_commands();
         let now = self.shared.now();
         self.link.liveness.borrow_mut().last_read = now;
         if let Err(error) = self.decode(buffer.filled(), now) {

@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::net::SocketAddr;
 
 use foldhash::HashSet;
 use tokio::sync::Notify;
@@ -35,6 +36,7 @@ impl Queue {
 
 pub(super) struct Link {
     pub(super) session: SessionId,
+    pub(super) remote: SocketAddr,
     pub(super) liveness: RefCell<Liveness>,
     /// Bytes that the writer has taken from the queue but not written yet.
     pub(super) staged_bytes: Cell<usize>,
@@ -46,9 +48,10 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) fn new(session: SessionId, now: Millis) -> Self {
+    pub(super) fn new(session: SessionId, remote: SocketAddr, now: Millis) -> Self {
         Self {
             session,
+            remote,
             liveness: RefCell::new(Liveness::new(now)),
             staged_bytes: Cell::new(0),
             wake_reader: Notify::new(),

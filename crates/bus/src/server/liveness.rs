@@ -11,7 +11,7 @@ pub(super) enum Alarm {
     HandshakeTimeout,
     ReadIdle { silent_for: Millis },
     WriteIdle,
-    CloseTimeout,
+    CloseTimeout { timeout: Millis },
     Degraded { flaps: u32 },
     Recovered,
 }
@@ -43,7 +43,10 @@ impl Liveness {
         let stable_for = self.observe_backlog(unwritten, config, now);
         let silent_for = now.saturating_sub(self.last_read);
         match self.state {
-            State::Closing { since } => (now >= since + millis(config.close_timeout)).then_some(Alarm::CloseTimeout),
+            State::Closing { since } => {
+                let timeout = millis(config.close_timeout);
+                (now >= since + timeout).then_some(Alarm::CloseTimeout { timeout })
+            }
             State::Handshaking { since } if now >= since + millis(config.handshake_timeout) => {
                 Some(Alarm::HandshakeTimeout)
             }

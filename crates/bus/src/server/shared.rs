@@ -23,6 +23,9 @@ use crate::status::Metrics;
 
 const READ_BUFFER_BYTES: usize = 128 << 10;
 
+/// An input for the engine from another thread.
+pub(crate) type Command = Box<dyn FnOnce(&mut Engine) + Send>;
+
 /// The state of the bus as other threads see it.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Snapshot {
@@ -46,6 +49,7 @@ pub(super) struct Shared {
     pub(super) snapshot: Arc<Mutex<Snapshot>>,
     engine: RefCell<Engine>,
     changed: Notify,
+    commands: RefCell<mpsc::UnboundedReceiver<Command>>,
     local_outcomes: mpsc::UnboundedSender<Envelope>,
     clock: SharedClock,
     /// The wall and monotonic time at the start.
@@ -57,6 +61,7 @@ impl Shared {
         config: Config,
         clock: SharedClock,
         snapshot: Arc<Mutex<Snapshot>>,
+        commands: mpsc::UnboundedReceiver<Command>,
         local_outcomes: mpsc::UnboundedSender<Envelope>,
     ) -> Self {
         let origin = (clock.wall_ms(), clock.monotonic());
@@ -68,6 +73,7 @@ impl Shared {
             snapshot,
             engine: RefCell::new(Engine::new(config.clone(), origin.0)),
             changed: Notify::new(),
+            commands: RefCell::new(commands),
             local_outcomes,
             clock,
             origin,
@@ -107,6 +113,21 @@ impl Shared {
             }
         }
         result
+    }
+
+    pub(super) async fn next_command(&self) -> Option<Command> {
+        std::future::poll_fn(|context| self.commands.borrow_mut().poll_recv(context)).await
+    }
+
+    /// Applies the commands sent so far. Bytes that a peer sent after a command must not overtake it: a new subscriber
+    /// would miss their events.
+    pub(super) fn apply_pending_commands(&self) {
+        let mut commands = self.commands.borrow_mut();
+        for _ in 0..commands.len() {
+            if let Ok(command) = commands.try_recv() {
+                self.update(command);
+            }
+        }
     }
 
     fn apply_actions(&self, router: &mut Router) {

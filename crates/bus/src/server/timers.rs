@@ -30,12 +30,12 @@ fn raise(alarm: Alarm, link: &Link, router: &mut Router) {
             router.heartbeat_timeout(session, silent_for);
         }
         Alarm::HandshakeTimeout => {
-            log_event!(warn, "handshake_timeout", channel);
+            log_event!(warn, "handshake_timeout", channel, remote = %link.remote);
             router.counters.timed_out_sessions += 1;
             link.apply(Action::Abort, router.now);
         }
-        Alarm::CloseTimeout => {
-            log_event!(warn, "child_close_timeout", channel);
+        Alarm::CloseTimeout { timeout } => {
+            log_event!(warn, "child_close_timeout", remote = %link.remote, timeout_ms = timeout);
             link.apply(Action::Abort, router.now);
         }
         Alarm::Degraded { flaps } => {

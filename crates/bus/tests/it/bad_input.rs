@@ -70,11 +70,11 @@ async fn l05_p02_messages_before_the_handshake_have_no_effect() {
     let work = caller.hand_over(request("Work"), &mut handler).await;
     let mut early = server.connect().await;
     early.send(success(&work)).await;
-    early.notify(payload::ENABLE, Bytes::new()).await;
+    early.notify(payload::DISCOVERY, Bytes::new()).await;
     let failure = early.call(&work).await.failure.unwrap();
     assert_eq!(failure.to_string(), "java.lang.IllegalStateException: handshake required before requests");
     server.until(|m| (m.protocol_errors, m.open_claims, m.available_nodes) == (3, 1, 1)).await;
-    server.logged(&["notification_before_handshake type"]).await;
+    server.logged(&["notification_before_handshake type", "discovery_before_handshake"]).await;
     caller.assert_quiet().await;
 }
 

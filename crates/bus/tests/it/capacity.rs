@@ -94,7 +94,7 @@ async fn full_claim_table_refuses_new_requests_and_keeps_open_ones() {
 }
 
 #[tokio::test]
-async fn degraded_peer_is_still_routed_to_and_recovers() {
+async fn t32_t35_degraded_peer_is_still_routed_to_and_recovers() {
     let server = Server::with(|config| {
         (config.durability, config.retention.max_request_time) = (Durability::Off, Duration::MAX)
     })
@@ -143,10 +143,14 @@ async fn peer_that_does_not_read_is_closed_and_its_unsent_requests_are_not_indet
 
 #[tokio::test]
 async fn n12_stop_does_not_wait_for_a_peer_that_never_reads() {
-    let mut server = Server::with(|config| config.close_timeout = Duration::from_millis(50)).await;
+    let mut server = Server::start().await;
     let (mut caller, _stuck) = server.pair().await;
     caller.send(oversized()).await;
     server.until(|m| m.forwarded == 1).await;
-    tokio::time::timeout(TIMEOUT, server.bus.take().unwrap().stop(Duration::ZERO)).await.unwrap();
+    let stopping = tokio::spawn(server.bus.take().unwrap().stop(Duration::ZERO));
+    server.logged(&["registry_cleared"]).await;
+    server.advance(60_000);
+    server.logged(&["child_close_timeout remote timeout_ms"]).await;
+    stopping.await.unwrap();
     assert_eq!(server.facade().metrics().indeterminate, 1);
 }

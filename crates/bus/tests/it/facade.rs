@@ -81,7 +81,6 @@ async fn f02_r28_r29_r30_r31_r32_subscribers_are_independent() {
     });
     let mut stalled = facade.subscribe();
     drop(facade.subscribe());
-    assert_eq!(facade.view().await.len(), 1);
     for _ in 0..5 {
         peer.notify("telemetry", vec![0; 8 << 20].into()).await;
         for events in &mut subscribers {

@@ -27,7 +27,7 @@ async fn rejection(server: &Server, hello: Hello) -> String {
 }
 
 #[tokio::test]
-async fn p01_rejected_hello_does_not_disturb_the_instance_that_it_names() {
+async fn p01_t31_t34_rejected_hello_does_not_disturb_the_instance_that_it_names() {
     let server = Server::with(|config| config.authentication = Authentication::SharedSecret("secret".into())).await;
     let valid = login("shop", "handler", "secret");
     let mut handler = server.join(valid.clone()).await.handling("Work").await;

@@ -98,7 +98,6 @@ async fn l12_l23_p13_p15_r09_r11_new_session_supersedes_and_starts_unrouted() {
     let server = Server::start().await;
     let (mut caller, mut old) = server.pair().await;
     let mut events = server.facade().subscribe();
-    assert_eq!(server.facade().view().await.len(), 2);
     let new = server.join(Hello { bundle_version: "77".into(), ..hello("handler") }).await;
     assert_eq!(old.next().await, None);
     server.logged(&["hello_will_supersede instance", "connection_superseded node old_token new_token"]).await;
@@ -115,7 +114,6 @@ async fn l12_l23_p13_p15_r09_r11_new_session_supersedes_and_starts_unrouted() {
 async fn r17_racing_hellos_of_one_instance_leave_one_session() {
     let server = Server::start().await;
     let mut events = server.facade().subscribe();
-    assert!(server.facade().view().await.is_empty());
     let mut peers = join_all((0..32).map(|_| server.connect())).await;
     join_all(peers.iter_mut().map(|peer| peer.send(hello("a")))).await;
     assert_events(&mut events, &["NodeJoined ViewChanged"; 32].join(" NodeLeft:superseded ")).await;
