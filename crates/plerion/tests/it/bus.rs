@@ -43,7 +43,7 @@ fn bus_is_ready_and_exposes_the_evento_meters() {
 }
 
 #[test]
-fn disabled_bus_is_absent() {
+fn f13_disabled_bus_is_absent() {
     let data = TempDir::new().expect("a directory");
     let (_broker, log) = Broker::start(data.path(), &["--set", "evento.server.bus.enabled=false"]);
     assert!(lines_with(&log, "bus_started").is_empty());
