@@ -86,7 +86,8 @@ impl Orphans {
             self.suspected.clear();
             return Ok(Vec::new());
         }
-        self.suspected.retain(|ledger, _| unnamed.remove(ledger));
+        // An owner that began just after `living` was gathered is missing from that scan, but not from the next.
+        self.suspected.retain(|ledger, suspect| unnamed.remove(ledger) && !living.contains(&suspect.epoch));
         let owners: BTreeMap<_, _> = store.owners(unnamed.iter().copied().collect()).await?.into_iter().collect();
         self.foreign.extend(unnamed.iter().filter(|ledger| !owners.contains_key(ledger)));
 

@@ -151,3 +151,17 @@ fn nothing_is_deleted_beside_metadata_that_name_nothing() {
         assert_eq!(world.ledger_count().await, left.len());
     });
 }
+
+#[test]
+fn suspect_is_cleared_when_its_owner_turns_out_to_be_alive() {
+    on_shard(async {
+        let world = World::new();
+        let _bundle = world.bundle().await;
+        let unreferenced = orphans(&world).await;
+        let mut orphans = Orphans::default();
+        look(&world, &mut orphans, &[]).await.unwrap();
+        assert!(orphans.suspects().eq(unreferenced));
+        look(&world, &mut orphans, &[Epoch(world.epoch)]).await.unwrap();
+        assert!(orphans.is_empty());
+    });
+}
