@@ -164,7 +164,7 @@ impl Broker {
         let resources = Resources::new(&parts.metadata);
         let addresses = Addresses::new(settings.clone(), ports);
         let cluster = &settings.cluster.name;
-        crate::bootstrap::of(&settings, &addresses).run(&resources).await?;
+        crate::bootstrap::run(&settings, &addresses, parts.role, &resources).await?;
         let (start, term) = next_start(&parts.metadata).await?;
 
         let shards = settings.network.shards.map_or_else(default_shards, |shards| shards as usize);
@@ -196,7 +196,7 @@ impl Broker {
         core.follow_policies().await?;
         // Ledgers beside metadata that are new belong to something else, which somebody may still want.
         let occasion = match parts.role {
-            Role::Alone => (start > 1).then_some(Occasion::Start),
+            Role::Alone => (start > 1).then_some(Occasion::Start(parts.sweep_every)),
             Role::Member => Some(Occasion::Every(parts.sweep_every)),
             Role::Sole => None,
         };

@@ -108,10 +108,12 @@ pub(super) fn before_ready(shard: &Rc<Shard>, connection: &Rc<Connection>, comma
     session.takes_broker_entry = settings.topics.show_entry_notes
         && version::supports_broker_entry_metadata(session.protocol_version)
         && connect.feature_flags.as_ref().is_some_and(proto::FeatureFlags::supports_broker_entry_metadata);
+    // Clients size their chunks by this, so it must leave room for the headers within a ledger entry.
+    let storable = shard.store.longest_entry().saturating_sub(plerion_wire::frame::OVERHEAD / 2) as u64;
     let connected = proto::CommandConnected {
         server_version: concat!("Plerion ", env!("CARGO_PKG_VERSION")).into(),
         protocol_version: Some(session.protocol_version),
-        max_message_size: i32::try_from(settings.network.max_message_size).ok(),
+        max_message_size: i32::try_from(settings.network.max_message_size.min(storable)).ok(),
         feature_flags: Some(proto::FeatureFlags {
             supports_topic_watchers: Some(settings.topics.match_patterns),
             supports_get_partitioned_metadata_without_auto_creation: Some(true),

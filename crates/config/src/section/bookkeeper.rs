@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::key::declare;
 use crate::kind::choice::{BookieAuthentication, CertificateForm, Digest, LedgerStore};
-use crate::kind::number::{Count, Millis, OrNone, Seconds};
+use crate::kind::number::{Bytes, Count, Millis, OrNone, Seconds};
 use crate::kind::{OrEmpty, Switch, Text};
 
 declare! {
@@ -16,8 +16,15 @@ declare! {
     "ledgerStore" => ledger_store: Option<LedgerStore> as OrEmpty<LedgerStore> = "";
 
     /// The metadata of the bookies, such as zk+hierarchical://HOST:2181;HOST:2181/ledgers or
-    /// metadata-store:zk:HOST:2181/ledgers. Nothing: /ledgers in the store that metadataStoreUrl names.
+    /// metadata-store:zk:HOST:2181, to which /ledgers is appended. Empty: /ledgers in the store of metadataStoreUrl.
     "bookkeeperMetadataServiceUri" => metadata_service_uri: Option<String> as OrEmpty<Text> = "";
+
+    /// How long a starting broker waits for the first bookie of a new cluster to register.
+    "bookkeeperStartupTimeoutSeconds" => startup_timeout: Duration as Seconds[0..=86_400] = "120";
+
+    /// The bookies' own nettyMaxFrameSizeBytes. Limits the message size announced to clients. Empty: the bookies are
+    /// assumed to accept maxMessageSize plus 10 KiB, as in Pulsar's bookkeeper.conf.
+    "nettyMaxFrameSizeBytes" => bookie_frame_limit: Option<u64> as OrEmpty<Bytes>[1_048_576..=2_147_483_647] = "";
 
     /// Bookies that the entries of a new ledger are spread over.
     "managedLedgerDefaultEnsembleSize" => ensemble_size: u32 as Count[1..=64] = "2";

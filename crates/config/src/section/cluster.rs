@@ -17,8 +17,9 @@ declare! {
     /// standalone` only; brokers of a cluster share one on ZooKeeper or etcd.
     "metadataStoreUrl" => metadata_store: Option<String> as MetadataUrl = "";
 
-    /// A configuration file of ZooKeeper's client, for TLS and authentication: zookeeper.client.secure=true, and the PEM
-    /// files zookeeper.ssl.trustStore.location and zookeeper.ssl.keyStore.location; auth.digest=NAME:PASSWORD.
+    /// A file with TLS and login settings for the metadata store; certificates are PEM. ZooKeeper: zookeeper.client.secure,
+    /// zookeeper.ssl.trustStore.location, zookeeper.ssl.keyStore.location, auth.digest, ledgers.acl. etcd: useTls,
+    /// tlsTrustCertsFilePath, tlsCertificateFilePath, tlsKeyFilePath, authority, username, password, quotaBackendBytes.
     "metadataStoreConfigPath" => metadata_store_configuration: Option<String> as OrEmpty<Text> = "";
 
     /// How long the servers of a shared metadata store wait for a silent broker before they take it for dead. So long the

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::key::declare;
-use crate::kind::number::{Count, Megabytes, Minutes};
-use crate::kind::{Directory, Switch};
+use crate::kind::number::{Count, Megabytes, Minutes, Seconds};
+use crate::kind::{Directory, OrEmpty, Switch};
 
 declare! {
     /// The data directory and what is in it.
@@ -36,8 +36,22 @@ declare! {
     /// Age at which a topic goes on in a new ledger in any case.
     "managedLedgerMaxLedgerRolloverTimeMinutes" => max_ledger_age: Duration as Minutes[1..=525_600] = "240";
 
-    /// Whether an entry that cannot be read is skipped, else it holds its subscriptions up.
+    /// Whether corrupt or missing stored data is skipped. If false, subscriptions stall at an unreadable entry, compaction
+    /// fails, and a topic whose state is unreadable does not open.
     "autoSkipNonRecoverableData" => skip_unreadable: bool as Switch = "false", dynamic;
+
+    /// Whether ledgers that no metadata record references are found and deleted.
+    "orphanLedgerCollectionEnabled" => collect_orphans: bool as Switch = "true", dynamic;
+
+    /// Whether orphaned ledgers are only logged, and neither fenced nor deleted.
+    "orphanLedgerCollectionDryRun" => orphan_dry_run: bool as Switch = "false", dynamic;
+
+    /// How long a ledger must stay unreferenced before it is collected. Empty: 24 scan intervals, which is one day.
+    "orphanLedgerGracePeriodSeconds" => orphan_grace_period: Option<Duration> as OrEmpty<Seconds> = "", dynamic;
+
+    /// Allows one start with metadata that is older than the ledger store, giving up what was written since the backup.
+    /// Use the number from the startup error; it is valid only once.
+    "acceptOlderMetadata" => accept_older_metadata: Option<u32> as OrEmpty<Count> = "";
 }
 
 impl Storage {

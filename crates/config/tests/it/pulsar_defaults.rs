@@ -15,6 +15,12 @@ const OURS: &[&str] = &[
     // Pulsar has these two after 4.0.7.
     "loadBalancerOverrideBrokerNics",
     "loadBalancerSheddingExcludedNamespaces",
+    "acceptOlderMetadata",
+    "bookkeeperStartupTimeoutSeconds",
+    "nettyMaxFrameSizeBytes",
+    "orphanLedgerCollectionDryRun",
+    "orphanLedgerCollectionEnabled",
+    "orphanLedgerGracePeriodSeconds",
     "dataDirectory",
     "ledgerStore",
     "listenOffLoopback",
