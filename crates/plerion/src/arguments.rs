@@ -46,7 +46,7 @@ pub(crate) enum Verb {
     Storage(Storage),
     /// Benchmark Plerion or any Pulsar-compatible broker; report throughput and latency.
     #[command(subcommand)]
-    Bench(plerion_bench::Args),
+    Bench(crate::bench::Bench),
     /// Compare load-balancing policies on a simulated cluster.
     Simulate(plerion_sim::SimulateArgs),
     /// Run a self-contained demonstration in a temporary directory.

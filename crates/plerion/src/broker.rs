@@ -13,8 +13,9 @@ use crate::arguments::LogFormat;
 use crate::failure::{EXIT_CODES, Failure};
 use crate::metrics::BookKeeperFigures;
 use crate::server::Server;
-use crate::shared::{self, Metadata};
+use crate::shared::{Metadata, ServiceUri};
 use crate::shutdown::Shutdown;
+use crate::stores;
 
 const HELP: &str = "\
 Requires metadataStoreUrl: ZooKeeper (zk:HOST:PORT) or etcd (etcd:http://HOST:PORT). Bookies are discovered there unless
@@ -54,11 +55,14 @@ pub(crate) fn run(settings: Settings, policies: Arc<Registry>) -> Result<(), Fai
 }
 
 async fn serve(settings: Settings, policies: Arc<Registry>) -> Result<(), Failure> {
-    let shutdown = Shutdown::listen()?;
+    let mut shutdown = Shutdown::listen()?;
     let clock = SystemClock::shared();
     let metadata = Metadata::open(&settings).await?;
-    let whose = plerion_broker::identity(&metadata.store).await?;
-    let ledgers = shared::ledgers(&settings, Some(&metadata), clock.clone(), Some(whose)).await?;
+    let bookies = ServiceUri::of(&settings, Some(&metadata))?;
+    let (binding, ledgers) = tokio::select! {
+        opened = stores::open_bookkeeper(&settings, metadata.store.clone(), &bookies, clock.clone()) => opened?,
+        _ = shutdown.requested() => return Ok(()),
+    };
     tracing::info!(metadata = %metadata.url, "connected");
     let cluster = settings.cluster.name.clone();
     let figures = Arc::new(BookKeeperFigures { cluster, store: Arc::clone(&ledgers), clock: clock.clone() });
@@ -66,12 +70,12 @@ async fn serve(settings: Settings, policies: Arc<Registry>) -> Result<(), Failur
         copies: settings.bookkeeper.write_quorum,
         settings,
         clock,
-        metadata: metadata.store,
+        metadata: binding.rebase(metadata.store),
         ledgers: Arc::new(move || ledgers.shard()),
         bus_ledgers: None,
         role: Role::Member,
         policies,
         figures: vec![figures],
     };
-    server.run(shutdown).await
+    binding.maintain(Box::pin(server.run(shutdown))).await
 }

@@ -5,6 +5,7 @@
 //! | `LOCK` | locked by the process that uses the directory |
 //! | `FORMAT` | the format of everything else; written once, when the directory is made |
 //! | `WIPE` | there while everything is being deleted, so that an interrupted deletion is finished at the next start |
+//! | `USED` | there once the metadata store exists, so that two unmounted volumes do not look like a new directory |
 //! | `ledgers/` | the ledger store's |
 //! | `metadata/` | the metadata store's |
 
@@ -18,6 +19,7 @@ mod tests;
 const LOCK: &str = "LOCK";
 const FORMAT: &str = "FORMAT";
 const NEW_FORMAT: &str = "FORMAT.new";
+const USED: &str = "USED";
 const WIPE: &str = "WIPE";
 /// Made by mkfs at the root of a file system: no sign of foreign data, and not ours to delete.
 const LOST_AND_FOUND: &str = "lost+found";
@@ -39,18 +41,18 @@ pub(crate) enum Wipe {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     /// Another process uses it.
-    #[error("data directory {} is in use by another process: stop it, or choose another with --data", .0.display())]
+    #[error("data directory {} is in use by another process: stop it, or choose another directory", .0.display())]
     InUse(PathBuf),
     /// A later version wrote it.
     #[error(
         "data directory {} has format {found}, this version reads up to {CURRENT}: use the version that wrote it, or \
-         choose another directory with --data",
+         choose another directory",
         path.display()
     )]
     Newer { path: PathBuf, found: u32 },
     /// It holds something else.
     #[error(
-        "{} is not a Plerion data directory ({why}) and was not modified: choose an empty or new directory with --data",
+        "{} is not a Plerion data directory ({why}) and was not modified: choose another directory",
         path.display()
     )]
     Foreign { path: PathBuf, why: String },
@@ -67,8 +69,8 @@ pub(crate) struct DataDirectory {
 }
 
 impl DataDirectory {
-    /// Makes the directory and its parts where they are not there, locks it, checks its format, and deletes what is
-    /// asked for.
+    /// Creates the directory if necessary, locks it, checks its format, and wipes it on request. Missing parts of an
+    /// existing directory are not recreated: they may be unmounted volumes.
     pub(crate) fn open(path: &Path, wipe: Wipe) -> Result<Self, Error> {
         let failed = |what| move |cause| Error::Io { path: path.to_owned(), what, cause };
         fs::create_dir_all(path).map_err(failed("create the directory"))?;
@@ -93,6 +95,7 @@ impl DataDirectory {
             if found > CURRENT {
                 return Err(Error::Newer { path: path.to_owned(), found });
             }
+            return Ok(Self { path: path.to_owned(), _lock: lock });
         } else {
             write_format(path).map_err(failed("write FORMAT"))?;
         }
@@ -132,6 +135,27 @@ impl DataDirectory {
     /// Where the metadata store keeps its files.
     pub(crate) fn metadata(&self) -> PathBuf {
         self.path.join("metadata")
+    }
+
+    /// Returns the metadata store's file.
+    pub(crate) fn metadata_file(&self) -> PathBuf {
+        self.metadata().join("metadata.redb")
+    }
+
+    /// Returns whether the directory was used before but its metadata file is gone.
+    pub(crate) fn lacks_metadata(&self) -> io::Result<bool> {
+        let was_used = self.path.join(USED).try_exists()? || self.ledgers().join(FORMAT).try_exists()?;
+        Ok(was_used && !self.metadata_file().try_exists()?)
+    }
+
+    /// Makes the existence of the metadata store durable, and then records it.
+    pub(crate) fn mark_used(&self) -> io::Result<()> {
+        if !self.path.join(USED).try_exists()? {
+            sync(&self.metadata())?;
+            sync(&self.path)?;
+            File::create(self.path.join(USED))?;
+        }
+        Ok(())
     }
 }
 

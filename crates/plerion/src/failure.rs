@@ -14,7 +14,7 @@ Exit codes:
   0  success
   1  runtime failure
   2  invalid arguments or configuration
-  3  unusable data directory: locked by another process, written by a newer version, or not Plerion's
+  3  unusable storage: locked, written by a newer version, not Plerion's, or metadata and ledgers do not match
   4  corrupt entries in the data directory";
 
 /// Why the process ends without success.
@@ -35,6 +35,12 @@ pub(crate) enum Failure {
     /// The data directory cannot be used.
     #[error(transparent)]
     DataDirectory(#[from] data_directory::Error),
+    /// The metadata and the ledger store do not belong together, or could not be checked.
+    #[error(transparent)]
+    Binding(#[from] plerion_binding::Error),
+    /// The etcd client configuration is invalid.
+    #[error("metadataStoreConfigPath: {0}")]
+    EtcdConfig(#[from] plerion_metadata::EtcdConfigError),
     /// The ledgers cannot be opened.
     #[error("the ledgers cannot be opened: {0}")]
     Ledgers(#[from] plerion_ledger::embedded::OpenError),
@@ -131,6 +137,9 @@ pub(crate) enum Failure {
     /// `plerion bench` has failed.
     #[error(transparent)]
     Bench(#[from] plerion_bench::Error),
+    /// The bus benchmark failed.
+    #[error(transparent)]
+    BusBench(#[from] plerion_bench::bus::BusError),
     /// `plerion simulate` cannot be run like this.
     #[error(transparent)]
     Simulate(#[from] plerion_sim::SimulateError),
@@ -158,12 +167,19 @@ impl Failure {
     /// The code the process ends with.
     pub(crate) fn exit_code(&self) -> ExitCode {
         match self {
+            Self::Binding(
+                plerion_binding::Error::Mismatch(_)
+                | plerion_binding::Error::Corrupt { .. }
+                | plerion_binding::Error::Embedded(_),
+            ) => 3,
             Self::Output(_)
+            | Self::Binding(_)
             | Self::System { .. }
             | Self::Broker(_)
             | Self::Http { .. }
             | Self::Restore(_)
             | Self::Bench(_)
+            | Self::BusBench(_)
             | Self::Demo(_)
             | Self::Client(_)
             | Self::MetadataStore(_)
@@ -191,6 +207,7 @@ impl Failure {
             | Self::Certificate { .. }
             | Self::BookieTls(_)
             | Self::ZookeeperSecurity(_)
+            | Self::EtcdConfig(_)
             | Self::Topic { .. }
             | Self::EntryRange(_) => 2,
             Self::DataDirectory(_) | Self::Ledgers(_) | Self::Metadata(_) => 3,

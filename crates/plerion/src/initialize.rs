@@ -4,11 +4,11 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 
 use clap::Args;
 use plerion_bookkeeper::directory::Directory;
-use plerion_metadata::{SharedMetadataStore, StoreUrl};
+use plerion_metadata::{SharedMetadataStore, StoreOptions, StoreUrl};
 use plerion_resources::{Bootstrap, ClusterData, Resources};
 
 use crate::failure::Failure;
-use crate::shared::{self, LEDGERS_ROOT};
+use crate::shared::{self, ServiceUri};
 
 /// Arguments of `plerion initialize-cluster-metadata`, named as Pulsar names them.
 #[derive(Debug, Args)]
@@ -21,15 +21,15 @@ pub(crate) struct InitializeArguments {
     #[arg(long, visible_alias = "zookeeper", value_name = "URL")]
     metadata_store: String,
 
-    /// A configuration file of ZooKeeper's client, as metadataStoreConfigPath names one; also as -mscp.
+    /// TLS and login settings for ZooKeeper or etcd, as in metadataStoreConfigPath; also -mscp.
     #[arg(long, value_name = "FILE")]
     metadata_store_config_path: Option<String>,
 
-    /// Accepted if it is the metadata store; also as -cms.
+    /// Must equal --metadata-store; also as -cms.
     #[arg(long, visible_alias = "configuration-store", value_name = "URL")]
     configuration_metadata_store: Option<String>,
 
-    /// Where the cluster's administration is reached; also as -uw.
+    /// The cluster's admin API URL; also as -uw.
     #[arg(long, value_name = "URL")]
     web_service_url: Option<String>,
 
@@ -37,7 +37,7 @@ pub(crate) struct InitializeArguments {
     #[arg(long, value_name = "URL")]
     web_service_url_tls: Option<String>,
 
-    /// Where the cluster's brokers are reached; also as -ub.
+    /// The cluster's broker service URL; also as -ub.
     #[arg(long, value_name = "URL")]
     broker_service_url: Option<String>,
 
@@ -45,7 +45,7 @@ pub(crate) struct InitializeArguments {
     #[arg(long, value_name = "URL")]
     broker_service_url_tls: Option<String>,
 
-    /// Bundles of the first namespaces; also as -bn.
+    /// Number of bundles in the default namespaces; also as -bn.
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=4096))]
     default_namespace_bundle_number: u32,
 }
@@ -75,16 +75,23 @@ pub(crate) fn run(arguments: &InitializeArguments) -> Result<String, Failure> {
             return Err(Failure::ConfigurationStore(other));
         }
     }
-    let options = shared::reached_by(arguments.metadata_store_config_path.as_deref())?;
+    let connector =
+        shared::secured_connector(StoreOptions::default(), arguments.metadata_store_config_path.as_deref())?;
     crate::server::runtime()?.block_on(async {
-        let store = plerion_metadata::open(&url, &options).await?;
-        initialize(arguments, &store).await?;
+        let store = connector.open(&url).await?;
+        let (tree, root) = ServiceUri::beside(&url).open(&connector).await?;
+        initialize(arguments, &store, &Directory::new(tree, &root)).await?;
         Ok(format!("cluster {} is in {url}\n", arguments.cluster))
     })
 }
 
-async fn initialize(arguments: &InitializeArguments, store: &SharedMetadataStore) -> Result<(), Failure> {
-    Directory::new(store.clone(), LEDGERS_ROOT).initialize(&uuid()).await?;
+async fn initialize(
+    arguments: &InitializeArguments,
+    store: &SharedMetadataStore,
+    bookies: &Directory,
+) -> Result<(), Failure> {
+    plerion_binding::reject_pulsar_root(&**store).await?;
+    bookies.initialize(&uuid()).await?;
     let urls = ClusterData {
         service_url: arguments.web_service_url.clone(),
         service_url_tls: arguments.web_service_url_tls.clone(),
@@ -127,6 +134,7 @@ mod tests {
     #[tokio::test]
     async fn a_cluster_is_made_once_and_keeps_its_identity() {
         let store: SharedMetadataStore = Arc::new(MemoryStore::new());
+        let bookies = Directory::new(store.clone(), "/ledgers");
         let mut arguments = InitializeArguments {
             cluster: "c1".into(),
             metadata_store: "zk:a:2181".into(),
@@ -138,10 +146,10 @@ mod tests {
             broker_service_url_tls: None,
             default_namespace_bundle_number: 8,
         };
-        initialize(&arguments, &store).await.expect("made");
+        initialize(&arguments, &store, &bookies).await.expect("made");
         let identity = store.get("/ledgers/INSTANCEID").await.expect("readable").expect("there").value;
         arguments.web_service_url = Some("http://b:8080".into());
-        initialize(&arguments, &store).await.expect("made again");
+        initialize(&arguments, &store, &bookies).await.expect("made again");
         let again = store.get("/ledgers/INSTANCEID").await.expect("readable").expect("there").value;
         assert_eq!(identity, again);
         let cluster = store.get("/admin/clusters/c1").await.expect("readable").expect("there").value;

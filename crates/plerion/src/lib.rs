@@ -5,6 +5,7 @@
 
 mod admin;
 mod arguments;
+mod bench;
 mod broker;
 mod bus;
 mod client;
@@ -25,6 +26,7 @@ mod shutdown;
 mod simulate;
 mod standalone;
 mod storage;
+mod stores;
 mod values;
 
 use std::io::Write;
@@ -75,7 +77,7 @@ fn run(arguments: Arguments, policies: Arc<Registry>) -> Result<(), Failure> {
         Verb::Monitor(arguments) => monitor::run(&arguments),
         Verb::Config(options) => print(configuration::reference(&options)?.as_bytes()),
         Verb::Storage(what) => storage::run(&what),
-        Verb::Bench(load) => Ok(plerion_bench::run(&load)?),
+        Verb::Bench(what) => bench::run(&what),
         Verb::Simulate(what) => print(simulate::run(&what, &policies)?.as_bytes()),
         Verb::Demo(demo) => demo::run(demo),
         Verb::Completions { shell } => print(&manual::completions(shell)),

@@ -1,19 +1,20 @@
 //! What brokers of a cluster share: the metadata store, and the bookies.
 
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use plerion_bookkeeper::digest::DigestType;
-use plerion_bookkeeper::directory::Directory;
 use plerion_bookkeeper::net::{Login, Security, Tls};
 use plerion_bookkeeper::placement::Quarantine;
 use plerion_bookkeeper::quorum::Quorum;
+use plerion_bookkeeper::store::CLUSTER_KEY;
 use plerion_bookkeeper::{BookKeeperStore, Config, net};
 use plerion_clock::SharedClock;
 use plerion_config::Settings;
-use plerion_metadata::{SharedMetadataStore, StoreOptions, StoreUrl, ZookeeperSecurity};
+use plerion_metadata::{Connector, EtcdConfig, SharedMetadataStore, StoreOptions, StoreUrl, ZookeeperSecurity};
 
 use crate::failure::Failure;
 
@@ -21,10 +22,7 @@ use crate::failure::Failure;
 mod tests;
 
 /// Where bookies keep their tree, unless their URI says otherwise.
-pub(crate) const LEDGERS_ROOT: &str = "/ledgers";
-
-/// The custom key by which a cluster's ledgers are told from those of others on the same bookies.
-const CLUSTER_KEY: &str = "plerion/cluster";
+const LEDGERS_ROOT: &str = "/ledgers";
 
 /// How much longer than the longest message a frame for a bookie may be, in bytes. It is what Apache Pulsar sets its
 /// bookies to.
@@ -49,12 +47,7 @@ impl Metadata {
         if !url.is_shared() {
             return Err(Failure::MetadataNotShared(url));
         }
-        Self::connect(url, settings).await
-    }
-
-    async fn connect(url: StoreUrl, settings: &Settings) -> Result<Self, Failure> {
-        let options = options(settings)?;
-        let store = plerion_metadata::open(&url, &options).await?;
+        let store = connector(settings, None)?.open(&url).await?;
         Ok(Self { url, store })
     }
 }
@@ -67,16 +60,18 @@ pub(crate) async fn metadata_if_set(settings: &Settings) -> Result<Option<Metada
     }
 }
 
-/// How stores that processes share are reached.
-pub(crate) fn options(settings: &Settings) -> Result<StoreOptions, Failure> {
-    let options = reached_by(settings.cluster.metadata_store_configuration.as_deref())?;
-    Ok(StoreOptions { session_timeout: settings.cluster.metadata_session_timeout, ..options })
+/// Creates the connector that the settings describe. `file` is the default file of an embedded store.
+pub(crate) fn connector(settings: &Settings, file: Option<PathBuf>) -> Result<Connector, Failure> {
+    let session_timeout = settings.cluster.metadata_session_timeout;
+    let options = StoreOptions { file, session_timeout, ..StoreOptions::default() };
+    secured_connector(options, settings.cluster.metadata_store_configuration.as_deref())
 }
 
-/// The same, with nothing but a configuration file of ZooKeeper's client.
-pub(crate) fn reached_by(file: Option<&str>) -> Result<StoreOptions, Failure> {
-    let zookeeper = file.map(Path::new).map(ZookeeperSecurity::from_file).transpose()?.unwrap_or_default();
-    Ok(StoreOptions { zookeeper, ..StoreOptions::default() })
+/// Creates a connector with the TLS and login settings of a client configuration file.
+pub(crate) fn secured_connector(options: StoreOptions, config: Option<&str>) -> Result<Connector, Failure> {
+    let Some(config) = config.map(Path::new) else { return Ok(Connector::new(options)) };
+    let options = StoreOptions { zookeeper: ZookeeperSecurity::from_file(config)?, ..options };
+    Ok(Connector::new(options).with_etcd(EtcdConfig::from_file(config)?))
 }
 
 /// Where the metadata of bookies is.
@@ -109,36 +104,57 @@ impl FromStr for ServiceUri {
     }
 }
 
-/// The bookies' metadata, as the settings say: a store of its own, or `metadata`.
+impl ServiceUri {
+    /// Returns the default location of the bookies' metadata for a cluster with its own metadata at `url`.
+    pub(crate) fn beside(url: &StoreUrl) -> Self {
+        let mut store = url.clone();
+        // The bookies' etcd driver has no root setting.
+        if let StoreUrl::Etcd { root, .. } = &mut store {
+            "/".clone_into(root);
+        }
+        Self { store, root: LEDGERS_ROOT.to_owned() }
+    }
+
+    /// Returns the location that the settings name.
+    pub(crate) fn of(settings: &Settings, metadata: Option<&Metadata>) -> Result<Self, Failure> {
+        let uri = match &settings.bookkeeper.metadata_service_uri {
+            Some(uri) => uri.parse()?,
+            None => Self::beside(&metadata.ok_or(Failure::NoServiceUri)?.url),
+        };
+        if uri.store.is_shared() { Ok(uri) } else { Err(Failure::MetadataNotShared(uri.store)) }
+    }
+
+    /// Opens the store that holds the bookies' tree, and returns it with the tree's root.
+    pub(crate) async fn open(&self, connector: &Connector) -> Result<(SharedMetadataStore, String), Failure> {
+        Ok((connector.open_ledger_tree(&self.store, &self.root).await?, self.root.clone()))
+    }
+}
+
+impl fmt::Display for ServiceUri {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.store, self.root)
+    }
+}
+
+/// Opens the bookies' metadata, and returns it with the tree's root.
 pub(crate) async fn bookies(
     settings: &Settings,
     metadata: Option<&Metadata>,
 ) -> Result<(SharedMetadataStore, String), Failure> {
-    let uri = settings.bookkeeper.metadata_service_uri.as_deref().map(str::parse::<ServiceUri>).transpose()?;
-    match (uri, metadata) {
-        (None, Some(metadata)) => Ok((metadata.store.clone(), LEDGERS_ROOT.to_owned())),
-        (Some(uri), Some(metadata)) if uri.store == metadata.url => Ok((metadata.store.clone(), uri.root)),
-        (Some(uri), _) if uri.store.is_shared() => Ok((Metadata::connect(uri.store, settings).await?.store, uri.root)),
-        (Some(uri), _) => Err(Failure::MetadataNotShared(uri.store)),
-        (None, None) => Err(Failure::NoServiceUri),
-    }
+    ServiceUri::of(settings, metadata)?.open(&connector(settings, None)?).await
 }
 
-/// The store of ledgers on bookies. New ones are marked as those of the cluster `whose` identity this is.
+/// Opens the ledger store on the bookies of a tree. With a `cluster` identity, it uses only that cluster's ledgers.
 pub(crate) async fn ledgers(
     settings: &Settings,
-    metadata: Option<&Metadata>,
+    (tree, root): (SharedMetadataStore, String),
     clock: SharedClock,
-    whose: Option<String>,
+    cluster: Option<&str>,
 ) -> Result<Arc<BookKeeperStore>, Failure> {
-    let (store, root) = bookies(settings, metadata).await?;
-    let known = Directory::new(store.clone(), &root).known_bookies().await?;
-    if known.is_empty() {
-        return Err(Failure::NoBookies { root });
-    }
     let mut config = Config { root, ..config(settings)? };
-    config.custom.extend(whose.map(|whose| (CLUSTER_KEY.to_owned(), whose.into())));
-    Ok(Arc::new(BookKeeperStore::open(config, store, clock).await?))
+    config.custom.extend(cluster.map(|cluster| (CLUSTER_KEY.to_owned(), cluster.to_owned().into())));
+    let frame_limit = settings.bookkeeper.bookie_frame_limit.map_or(usize::MAX, size);
+    Ok(Arc::new(BookKeeperStore::open(config, tree, clock).await?.with_bookie_frame_limit(frame_limit)))
 }
 
 fn config(settings: &Settings) -> Result<Config, Failure> {

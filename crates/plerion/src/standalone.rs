@@ -4,20 +4,21 @@ use std::path::Path;
 use std::sync::Arc;
 
 use plerion_admin::Source;
+use plerion_binding::Ledgers;
 use plerion_broker::{Role, StoreFactory};
 use plerion_clock::{SharedClock, SystemClock};
 use plerion_config::{LedgerStore, Settings};
 use plerion_ledger::disk::Directory;
 use plerion_ledger::embedded;
-use plerion_metadata::SharedMetadataStore;
 use plerion_placement::Registry;
 
 use crate::data_directory::{DataDirectory, Wipe};
 use crate::failure::Failure;
 use crate::metrics::{BookKeeperFigures, LedgerFigures};
 use crate::server::Server;
-use crate::shared;
+use crate::shared::ServiceUri;
 use crate::shutdown::Shutdown;
+use crate::stores;
 
 /// Runs so many brokers until a signal asks for their end.
 pub(crate) fn run(settings: Settings, wipe: Wipe, brokers: u16, policies: Arc<Registry>) -> Result<(), Failure> {
@@ -30,26 +31,25 @@ pub(crate) fn run(settings: Settings, wipe: Wipe, brokers: u16, policies: Arc<Re
 
 async fn serve(data: &DataDirectory, settings: Settings, brokers: u16, policies: Arc<Registry>) -> Result<(), Failure> {
     let clock = SystemClock::shared();
-    let options = plerion_metadata::EmbeddedOptions::default();
-    let metadata = plerion_metadata::EmbeddedStore::open(&data.metadata().join("metadata.redb"), &options)?;
-    let metadata = Arc::new(metadata);
+    let metadata = stores::open_embedded_metadata(data)?;
     let alone = settings.bookkeeper.ledger_store != Some(LedgerStore::BookKeeper);
     let mut bus_ledgers: Option<StoreFactory> = None;
-    let (ledgers, figures): (StoreFactory, Arc<dyn Source>) = if alone {
+    let (binding, ledgers, figures): (_, StoreFactory, Arc<dyn Source>) = if alone {
+        let binding = stores::bind(&settings, metadata.clone(), Ledgers::Embedded(data.ledgers())).await?;
         let ledgers = open_ledgers(&data.ledgers(), &settings, clock.clone())?;
         let figures = Arc::new(LedgerFigures(ledgers.clone()));
         let store = ledgers.clone();
         bus_ledgers = Some(Arc::new(move || store.shard_with_cache(crate::bus::LEDGER_CACHE_BYTES)));
-        (Arc::new(move || ledgers.shard()), figures)
+        (binding, Arc::new(move || ledgers.shard()), figures)
     } else {
-        let whose = plerion_broker::identity(&(metadata.clone() as SharedMetadataStore)).await?;
-        let ledgers = shared::ledgers(&settings, None, clock.clone(), Some(whose)).await?;
+        let bookies = ServiceUri::of(&settings, None)?;
+        let (binding, ledgers) = stores::open_bookkeeper(&settings, metadata.clone(), &bookies, clock.clone()).await?;
         let figures = Arc::new(BookKeeperFigures {
             cluster: settings.cluster.name.clone(),
             store: ledgers.clone(),
             clock: clock.clone(),
         });
-        (Arc::new(move || ledgers.shard()), figures)
+        (binding, Arc::new(move || ledgers.shard()), figures)
     };
     tracing::info!(data = %data.path().display(), "opened");
     let role = match brokers {
@@ -63,7 +63,7 @@ async fn serve(data: &DataDirectory, settings: Settings, brokers: u16, policies:
             settings: numbered(&settings, number),
             clock: clock.clone(),
             // Each has a session of its own, as it would have in a process of its own.
-            metadata: if number == 0 { metadata.clone() } else { Arc::new(metadata.open_session()) },
+            metadata: binding.rebase(if number == 0 { metadata.clone() } else { Arc::new(metadata.open_session()) }),
             ledgers: ledgers.clone(),
             // There is one bus per process, hosted by the first broker.
             bus_ledgers: (number == 0).then(|| bus_ledgers.as_ref().unwrap_or(&ledgers).clone()),
@@ -73,7 +73,7 @@ async fn serve(data: &DataDirectory, settings: Settings, brokers: u16, policies:
         };
         running.push(server.run(Shutdown::listen()?));
     }
-    futures::future::try_join_all(running).await?;
+    binding.maintain(futures::future::try_join_all(running)).await?;
     metadata.close().await;
     Ok(())
 }

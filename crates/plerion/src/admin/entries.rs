@@ -21,7 +21,8 @@ pub(super) async fn follow(
     out: &mut dyn Write,
 ) -> Result<(), Failure> {
     let metadata = shared::metadata_if_set(settings).await?;
-    let store = shared::ledgers(settings, metadata.as_ref(), SystemClock::shared(), None).await?;
+    let tree = shared::bookies(settings, metadata.as_ref()).await?;
+    let store = shared::ledgers(settings, tree, SystemClock::shared(), None).await?;
     let mut follower = store.follow(ledger, first).await?;
     loop {
         let entries = follower.next(PART).await?;

@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 use plerion_config::Settings;
-use plerion_metadata::{SharedMetadataStore, StoreOptions, StoreUrl};
+use plerion_metadata::{SharedMetadataStore, StoreUrl};
 
 use crate::data_directory::DataDirectory;
 use crate::failure::Failure;
@@ -33,11 +33,8 @@ pub(super) async fn run(settings: &Settings, what: &Metadata) -> Result<Vec<u8>,
         StoreUrl::Embedded(None) => Some(DataDirectory::existing(&settings.storage.data_directory)?),
         _ => None,
     };
-    let options = StoreOptions {
-        file: data.as_ref().map(|data| data.metadata().join("metadata.redb")),
-        ..shared::options(settings)?
-    };
-    read(&plerion_metadata::open(&url, &options).await?, what).await
+    let connector = shared::connector(settings, data.as_ref().map(DataDirectory::metadata_file))?;
+    read(&connector.open(&url).await?, what).await
 }
 
 async fn read(store: &SharedMetadataStore, what: &Metadata) -> Result<Vec<u8>, Failure> {
