@@ -63,7 +63,7 @@ async fn serve(settings: Settings, policies: Arc<Registry>) -> Result<(), Failur
         opened = stores::open_bookkeeper(&settings, metadata.store.clone(), &bookies, clock.clone()) => opened?,
         _ = shutdown.requested() => return Ok(()),
     };
-    tracing::info!(metadata = %metadata.url, "connected");
+    tracing::info!(metadata = %metadata.url, "connected to the metadata store");
     let cluster = settings.cluster.name.clone();
     let figures = Arc::new(BookKeeperFigures { cluster, store: Arc::clone(&ledgers), clock: clock.clone() });
     let server = Server {

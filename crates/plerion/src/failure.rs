@@ -42,10 +42,10 @@ pub(crate) enum Failure {
     #[error("metadataStoreConfigPath: {0}")]
     EtcdConfig(#[from] plerion_metadata::EtcdConfigError),
     /// The ledgers cannot be opened.
-    #[error("the ledgers cannot be opened: {0}")]
+    #[error("failed to open the ledger store: {0}")]
     Ledgers(#[from] plerion_ledger::embedded::OpenError),
     /// The metadata cannot be opened.
-    #[error("the metadata cannot be opened: {0}")]
+    #[error("failed to open the metadata store: {0}")]
     Metadata(#[from] plerion_metadata::OpenError),
     /// A metadata store's URL is none.
     #[error("metadataStoreUrl: {0}")]
@@ -54,19 +54,13 @@ pub(crate) enum Failure {
     #[error(transparent)]
     MetadataStore(#[from] plerion_metadata::OpenStoreError),
     /// The metadata store does not do what it was asked.
-    #[error("the metadata store: {0}")]
+    #[error("metadata request failed: {0}")]
     MetadataAnswer(#[from] plerion_metadata::Error),
     /// A cluster's broker does not know where metadata is.
-    #[error(
-        "metadataStoreUrl is not set: a broker of a cluster needs a store that others reach too, zk:HOST:PORT or \
-         etcd:http://HOST:PORT; for a broker by itself, use `plerion standalone`"
-    )]
+    #[error("metadataStoreUrl is not set: use zk:HOST:PORT or etcd:http://HOST:PORT, or run `plerion standalone`")]
     NoMetadataStore,
     /// The metadata store serves one process only.
-    #[error(
-        "{0} serves one process only, so that nobody else could take its topics over: name zk:HOST:PORT or \
-         etcd:http://HOST:PORT; for a broker by itself, use `plerion standalone`"
-    )]
+    #[error("{0} serves one process only: use zk:HOST:PORT or etcd:http://HOST:PORT, or run `plerion standalone`")]
     MetadataNotShared(StoreUrl),
     /// A standalone broker is to have its metadata elsewhere.
     #[error(
@@ -78,37 +72,31 @@ pub(crate) enum Failure {
     #[error("the configuration metadata store {0} is not the metadata store: both must be the same")]
     ConfigurationStore(StoreUrl),
     /// A cluster's broker is to keep ledgers for itself.
-    #[error(
-        "ledgerStore = `embedded`: ledgers in a broker's own directory are out of reach for whoever takes its topics \
-         over; use ledgerStore=bookkeeper, or `plerion standalone`"
-    )]
+    #[error("ledgerStore=embedded cannot be shared between brokers: use bookkeeper, or run `plerion standalone`")]
     LedgersNotShared,
     /// It is not said where bookies keep their metadata.
-    #[error("bookkeeperMetadataServiceUri is not set: say zk+hierarchical://HOST:PORT/ledgers or metadata-store:URL")]
+    #[error("bookkeeperMetadataServiceUri is not set: use zk+hierarchical://HOST:PORT/ledgers or metadata-store:URL")]
     NoServiceUri,
     /// The URI of the bookies' metadata is none.
     #[error(
-        "bookkeeperMetadataServiceUri = `{0}` is not valid: it takes zk+hierarchical://HOST:PORT;HOST:PORT/ledgers or \
+        "invalid bookkeeperMetadataServiceUri `{0}`: expected zk+hierarchical://HOST:PORT;HOST:PORT/ledgers or \
          metadata-store:URL"
     )]
     ServiceUri(String),
     /// No bookie ever joined the cluster.
-    #[error(
-        "no bookie ever registered below {root}: start bookies with this metadata store, or name another one in \
-         bookkeeperMetadataServiceUri"
-    )]
+    #[error("no bookie has registered at {root}: start the bookies, or correct bookkeeperMetadataServiceUri")]
     NoBookies { root: String },
     /// The bookies' metadata cannot be used.
-    #[error("the ledgers cannot be opened: {0}")]
+    #[error("failed to read BookKeeper's metadata: {0}")]
     BookKeeper(#[from] plerion_bookkeeper::directory::DirectoryError),
     /// Entries on bookies cannot be read.
     #[error(transparent)]
     Entries(#[from] plerion_ledger::ReadError),
     /// A certificate or key for bookies cannot be read.
-    #[error("cannot read {}: {cause}", file.display())]
+    #[error("failed to read {}: {cause}", file.display())]
     Certificate { file: PathBuf, cause: std::io::Error },
     /// The certificates for bookies cannot be used.
-    #[error("the certificates for bookies (bookkeeperTLS…) cannot be used: {0}")]
+    #[error("invalid bookkeeperTLS certificate or key: {0}")]
     BookieTls(#[from] plerion_bookkeeper::net::TlsError),
     /// What is set for ZooKeeper cannot be followed.
     #[error("metadataStoreConfigPath: {0}")]
@@ -117,7 +105,7 @@ pub(crate) enum Failure {
     #[error(transparent)]
     Resources(#[from] plerion_resources::Error),
     /// There is no such row.
-    #[error("there is no row at {0}")]
+    #[error("no metadata record at {0}")]
     NoRow(String),
     /// A name is no topic's.
     #[error("`{topic}` is no topic: {why}")]
@@ -150,16 +138,16 @@ pub(crate) enum Failure {
     #[error("demo failed: {0}")]
     Demo(#[from] Box<dyn std::error::Error + Send + Sync>),
     /// A range of entries is none.
-    #[error("`{0}` is no range of entries: write N, N-, -M or N-M")]
+    #[error("invalid entry range `{0}`: expected N, N-, -M or N-M")]
     EntryRange(String),
     /// Entries do not match their checksums.
-    #[error("{0} places are damaged")]
+    #[error("found {0} corrupt ranges")]
     Damaged(usize),
     /// The standard output cannot be written to.
     #[error("cannot write to the standard output: {0}")]
     Output(std::io::Error),
     /// The operating system refused something the process needs.
-    #[error("cannot {what}: {cause}")]
+    #[error("failed to {what}: {cause}")]
     System { what: &'static str, cause: std::io::Error },
 }
 

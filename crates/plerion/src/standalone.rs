@@ -51,7 +51,7 @@ async fn serve(data: &DataDirectory, settings: Settings, brokers: u16, policies:
         });
         (binding, Arc::new(move || ledgers.shard()), figures)
     };
-    tracing::info!(data = %data.path().display(), "opened");
+    tracing::info!(data = %data.path().display(), "opened the data directory");
     let role = match brokers {
         1 => Role::Alone,
         _ => Role::Member,

@@ -9,7 +9,7 @@ fn what_others_could_not_take_over_is_refused_with_the_reason() {
         (&["broker"][..], "metadataStoreUrl is not set"),
         (&["broker", "--set", "metadataStoreUrl=embedded:"], "serves one process only"),
         (&["broker", "--set", "metadataStoreUrl=memory:"], "serves one process only"),
-        (&["broker", "--set", zookeeper, "--set", "ledgerStore=embedded"], "out of reach for whoever takes its topics"),
+        (&["broker", "--set", zookeeper, "--set", "ledgerStore=embedded"], "cannot be shared between brokers"),
         (&["broker", "--set", "managedLedgerDefaultAckQuorum=3"], "managedLedgerDefaultAckQuorum = 3 is greater than"),
         (&["standalone", "--set", zookeeper], "use `plerion broker`"),
         (&["initialize-cluster-metadata", "-c", "c1", "-md", "embedded:"], "serves one process only"),
@@ -38,5 +38,5 @@ fn the_metadata_of_a_standalone_broker_is_read() {
     assert!(row.contains("brokerServiceUrl"), "{row}");
     let (code, _, error) = finish(plerion(&["admin", "metadata", "get", "/nothing", "--set", &data]));
     assert_eq!(code, 1);
-    assert!(error.contains("no row at /nothing"), "{error}");
+    assert!(error.contains("no metadata record at /nothing"), "{error}");
 }
