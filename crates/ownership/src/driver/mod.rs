@@ -1,6 +1,7 @@
 //! The edge: carries out what the machines of a broker want, and tells them what happens.
 
 mod changes;
+mod event_log;
 mod figures;
 mod handle;
 mod hosting;

@@ -14,6 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::changes::Changes;
+use super::event_log::EventLog;
 use super::figures::{Figures, Steps};
 use super::handle::{Chooser, Command, Handle};
 use super::hosting::Hosting;
@@ -90,6 +91,7 @@ struct Runner<H, L> {
     dead_leaders: mpsc::UnboundedSender<BrokerId>,
     figures: Arc<Figures>,
     steps: Steps,
+    event_log: EventLog,
 }
 
 /// Starts the loop as a local task, which ends when every handle is gone.
@@ -127,6 +129,7 @@ pub fn start<H: BundleHost, L: Links>(parts: Parts<H, L>) -> Handle {
         dead_leaders,
         figures,
         steps: Steps::default(),
+        event_log: EventLog::default(),
     };
     tokio::task::spawn_local(async move {
         runner.run(received, inputs, link_events, leaders).await;
@@ -352,6 +355,7 @@ impl<H: BundleHost, L: Links> Runner<H, L> {
     }
 
     fn act(&mut self, action: Action) {
+        self.event_log.record(&self.me, &action, self.clock.monotonic());
         match action {
             Action::Write { writer, unit, expected, record } => {
                 let (table, inputs) = (Arc::clone(&self.table), self.inputs.clone());
@@ -388,7 +392,6 @@ impl<H: BundleHost, L: Links> Runner<H, L> {
             Action::Host { unit, command } => self.hosting.begin(unit, command),
             Action::Note { unit, note } => {
                 self.steps.note(&self.figures, &unit, &note, self.clock.monotonic());
-                tracing::info!(broker = %self.me, %unit, ?note, "ownership");
             }
             Action::Adopt { .. } | Action::Parted { .. } => {}
         }
