@@ -37,6 +37,9 @@ impl Passwords {
                 parse_entry(line).map_err(|why| SetupError::invalid(KEY, format!("line {number}: {why}")))?;
             hashes.insert(user.to_owned(), hash.to_owned());
         }
+        if hashes.is_empty() {
+            tracing::warn!("basicAuthConf lists no users; every password will be rejected");
+        }
         Ok(Self { hashes })
     }
 
