@@ -183,7 +183,7 @@ impl Shard {
         let applied = tokio::task::spawn_local(async move {
             let mut pause = PATIENCE;
             while let Err(failure) = shard.apply_deduplication(&topic).await {
-                tracing::warn!(topic = %topic.name(), %failure, "deduplication is not as it is set, and tried again");
+                tracing::warn!(topic = %topic.name(), %failure, "failed to apply deduplication setting; will retry");
                 tokio::time::sleep(pause).await;
                 pause = (2 * pause).min(LONGEST_PAUSE);
                 let is_open = shard.registry.open_topic(topic.name()).is_some_and(|open| Rc::ptr_eq(&open, &topic));

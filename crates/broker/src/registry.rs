@@ -219,7 +219,7 @@ impl Shard {
                             Ok(_) => shard.counters().topic_loaded(),
                             Err(failure) => {
                                 shard.counters().topic_load_failed();
-                                tracing::debug!(topic = %name, %failure, "topic not opened");
+                                tracing::debug!(topic = %name, %failure, "failed to load topic");
                             }
                         }
                         opened(&shard.registry.topics, name, &outcome);
@@ -361,7 +361,7 @@ impl Shard {
         if error.is_fenced() {
             self.core.fenced(&name, bundle.state_log.owner());
         }
-        tracing::error!(bundle = %name, %error, "state log failed, its topics are opened anew");
+        tracing::error!(bundle = %name, %error, "state log failed; reopening its topics");
         self.close_bundle(&name).await;
     }
 
@@ -409,7 +409,7 @@ impl Shard {
         self.close_topics(topics).await;
         let Some(bundle) = bundle else { return };
         if let Err(error) = bundle.state_log.close().await {
-            tracing::warn!(bundle = %name, %error, "state log not closed cleanly");
+            tracing::warn!(bundle = %name, %error, "failed to close state log cleanly");
         }
         closed(&self.registry.bundles, name);
     }
@@ -425,7 +425,7 @@ impl Shard {
     async fn close_topics(self: &Rc<Self>, topics: impl IntoIterator<Item = Rc<Topic>>) {
         let closing = futures::stream::iter(topics).for_each_concurrent(CLOSED_AT_ONCE, async |topic| {
             if let Err(failure) = self.unload(topic.name()).await {
-                tracing::warn!(topic = %topic.name(), %failure, "topic not closed cleanly");
+                tracing::warn!(topic = %topic.name(), %failure, "failed to close topic cleanly");
             }
         });
         closing.await;
@@ -435,6 +435,6 @@ impl Shard {
 async fn within<T>(patience: Duration, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     match tokio::time::timeout(patience, work).await {
         Ok(outcome) => outcome,
-        Err(_) => Err(Failure::not_ready("opening the topic takes too long")),
+        Err(_) => Err(Failure::not_ready("loading the topic timed out")),
     }
 }

@@ -130,7 +130,7 @@ impl Shard {
     /// The topic a producer wants, made if that is allowed, and opened anew if its log has failed.
     pub(crate) async fn writable_topic(self: &Rc<Self>, name: &TopicName) -> Result<Rc<Topic>, Failure> {
         if crate::ownership::is_table(name) {
-            return Err(Failure::not_allowed(format!("Topic {name} is written to by the leader of the brokers only")));
+            return Err(Failure::not_allowed(format!("Only the leader broker may publish to topic {name}")));
         }
         let topic = self.readable_topic(name, true).await?;
         if self.retire_failed(&topic).await? { self.readable_topic(name, true).await } else { Ok(topic) }
@@ -159,7 +159,7 @@ impl Shard {
         match topic.failure() {
             None => Ok(false),
             Some((ago, error)) if ago < REST => {
-                Err(Failure::not_ready(format!("Topic {name} takes no messages: {error}")))
+                Err(Failure::not_ready(format!("Topic {name} is not accepting messages: {error}")))
             }
             Some(_) => self.unload(name).await.map(|()| true),
         }

@@ -37,14 +37,14 @@ pub async fn stand(store: SharedMetadataStore, candidate: Candidate, inputs: mps
         let mut leadership = match election.campaign().await {
             Ok(leadership) => leadership,
             Err(error) => {
-                tracing::warn!(%error, "standing for election again");
+                tracing::warn!(%error, "leader election failed; will retry");
                 sleep(RETRY).await;
                 continue;
             }
         };
         let _ = inputs.send(Input::Leading(true));
         if let Err(error) = ensure(&*store, EXTENSION_LEADER, value.clone()).await {
-            tracing::warn!(%error, "the leader is not shown at {EXTENSION_LEADER}");
+            tracing::warn!(%error, "failed to publish the leader at {EXTENSION_LEADER}");
         }
         leadership.lost().await;
         let _ = inputs.send(Input::Leading(false));
@@ -73,7 +73,7 @@ pub async fn depose(store: &dyn MetadataStore, broker: &BrokerId) -> Result<(), 
 pub async fn observe(store: SharedMetadataStore, leaders: mpsc::UnboundedSender<Option<BrokerId>>) {
     loop {
         match observe_leader(store.clone(), LEADER).await {
-            Err(error) => tracing::warn!(%error, "the leader cannot be watched"),
+            Err(error) => tracing::warn!(%error, "failed to watch the leader"),
             Ok(mut stream) => {
                 while let Some(leader) = stream.next().await {
                     let id = match leader {

@@ -78,13 +78,13 @@ pub enum HostFailure {
     #[error("a broker with a higher epoch has taken the bundle over")]
     Fenced,
     /// A store cannot be reached or answered late.
-    #[error("a store did not answer")]
+    #[error("the metadata or ledger store is unavailable")]
     Unavailable,
     /// Somebody else changed the same metadata first.
-    #[error("the metadata was changed by somebody else")]
+    #[error("the metadata was modified concurrently")]
     Conflict,
     /// What was asked cannot be done with this bundle.
-    #[error("the bundle cannot be served in this way")]
+    #[error("the bundle does not support this operation")]
     Refused,
 }
 

@@ -112,10 +112,10 @@ pub enum Message {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum MoveFailure {
     /// The broker asked does not own the bundle, or not at this version.
-    #[error("the bundle's record is another one")]
+    #[error("the bundle's ownership record has changed")]
     NotOwner,
     /// A move, an unload or a split of the bundle is under way.
-    #[error("another step of the bundle is under way")]
+    #[error("another operation on the bundle is in progress")]
     Busy,
     /// The destination is not registered, not ready, or drains.
     #[error("the destination takes no bundles")]
@@ -124,13 +124,13 @@ pub enum MoveFailure {
     #[error("the link to the destination was lost")]
     Link,
     /// The time is over.
-    #[error("the move took too long")]
+    #[error("the move timed out")]
     Deadline,
     /// The host of one side could not do its part.
-    #[error("a broker could not do its part")]
+    #[error("the move failed on one of the brokers")]
     Host,
     /// Another record was written first.
-    #[error("another record was written first")]
+    #[error("a conflicting ownership record was written first")]
     Lost,
     /// Somebody asked for its end.
     #[error("the move was cancelled")]

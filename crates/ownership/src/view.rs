@@ -32,7 +32,7 @@ pub enum Answer {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LookupError {
     /// The table has not been read yet.
-    #[error("the table of service units has not been read yet")]
+    #[error("the service unit table is not loaded yet")]
     NotLoaded,
     /// The metadata store is away, and no broker is known to serve the unit.
     #[error("broker is unavailable so far because it is in the state that tries to reconnect to the metadata store.")]
@@ -41,7 +41,7 @@ pub enum LookupError {
     #[error("{0} is deleted.")]
     Deleted(BundleName),
     /// No owner was known in time. What was known before is no answer.
-    #[error("the owner of {unit} was not decided within {waited:?}")]
+    #[error("assigning an owner to {unit} timed out after {waited:?}")]
     TimedOut {
         /// The unit.
         unit: BundleName,

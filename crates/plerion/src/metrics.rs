@@ -18,7 +18,7 @@ impl Source for LedgerFigures {
         let seconds: Vec<f64> = Histogram::BOUNDS.iter().map(|bound| *bound as f64 / 1e6).collect();
         to.histogram(
             "plerion_journal_sync_seconds",
-            "How long the write and sync of a batch took.",
+            "Time to write and sync a journal batch.",
             &seconds,
             &metrics.sync_latency.buckets(),
             metrics.sync_latency.sum() as f64 / 1e6,
@@ -26,7 +26,7 @@ impl Source for LedgerFigures {
         let counts: Vec<f64> = Histogram::BOUNDS.iter().map(|bound| *bound as f64).collect();
         to.histogram(
             "plerion_journal_batch_entries",
-            "How many entries one sync made durable.",
+            "Entries per journal sync.",
             &counts,
             &metrics.batch_entries.buckets(),
             metrics.batch_entries.sum() as f64,
@@ -38,22 +38,18 @@ impl Source for LedgerFigures {
             ("plerion_ledger_cached_entries_total", "Entries read from memory.", &metrics.cached_entries),
             ("plerion_ledger_cold_entries_total", "Entries read from disk.", &metrics.cold_entries),
             ("plerion_ledger_cold_bytes_total", "Bytes read from disk.", &metrics.cold_bytes),
-            (
-                "plerion_ledger_corrupt_records_total",
-                "Records that are not what was written.",
-                &metrics.corrupt_records,
-            ),
-            ("plerion_segments_reclaimed_total", "Segments whose space came back.", &metrics.segments_reclaimed),
+            ("plerion_ledger_corrupt_records_total", "Corrupt records found.", &metrics.corrupt_records),
+            ("plerion_segments_reclaimed_total", "Segments reclaimed.", &metrics.segments_reclaimed),
             ("plerion_segments_rewritten_bytes_total", "Bytes of segments rewritten.", &metrics.rewritten_bytes),
             (
                 "plerion_segments_unprepared_total",
-                "Segments that grew as they were written.",
+                "Segments written without preallocation.",
                 &metrics.unprepared_segments,
             ),
         ] {
             to.counter(name, help, counter.get());
         }
         to.gauge("plerion_segments", "Segments with data.", metrics.segments.get());
-        to.gauge("plerion_journals_refusing", "Journals that take no appends at present.", metrics.refusing.get());
+        to.gauge("plerion_journals_refusing", "Journals currently rejecting appends.", metrics.refusing.get());
     }
 }

@@ -100,8 +100,8 @@ impl Server {
         let patience = broker.handle().settings().current().network.shutdown_timeout;
         tokio::select! {
             _ = join(broker.stop(), OptionFuture::from(bus.map(RunningBus::stop))) => {}
-            _ = shutdown.requested() => tracing::warn!("ending at once; the next start recovers"),
-            () = tokio::time::sleep(patience) => tracing::warn!("ending takes too long; the next start recovers"),
+            _ = shutdown.requested() => tracing::warn!("forced shutdown; recovery will run on the next start"),
+            () = tokio::time::sleep(patience) => tracing::warn!("graceful shutdown timed out; recovery will run on the next start"),
         }
         let _ = end_http.send(());
         if let Some(serving) = serving {

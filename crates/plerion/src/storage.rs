@@ -38,7 +38,7 @@ fn verify(disk: &Directory, out: &mut dyn Write) -> Result<(), Failure> {
     .map_err(Failure::Output)?;
     for damage in &report.damage {
         let whose = damage.entry.map(|(ledger, entry)| format!("ledger {ledger} entry {entry}"));
-        let whose = whose.as_deref().unwrap_or("no entry that can be told");
+        let whose = whose.as_deref().unwrap_or("unidentified entry");
         writeln!(out, "damaged: {} at {}, {} bytes: {whose}", damage.file, damage.offset, damage.length)
             .map_err(Failure::Output)?;
     }

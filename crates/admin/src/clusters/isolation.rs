@@ -64,10 +64,11 @@ pub(super) async fn set(at: Permitted<Cluster>, Body(policy): Body<Value>) -> Do
     find(&at).await?;
     let read = Isolation::deserialize(&policy).map_err(|error| Refusal::malformed(error.to_string()))?;
     if read.namespaces.is_empty() || read.primary.is_empty() {
-        return Err(Refusal::malformed("A policy needs namespaces and primary brokers"));
+        return Err(Refusal::malformed("An isolation policy requires namespaces and primary brokers"));
     }
     for pattern in read.namespaces.iter().chain(&read.primary).chain(&read.secondary) {
-        Regex::new(pattern).map_err(|error| Refusal::malformed(format!("'{pattern}' is no pattern: {error}")))?;
+        Regex::new(pattern)
+            .map_err(|error| Refusal::malformed(format!("Invalid regular expression '{pattern}': {error}")))?;
     }
     let name = at.params.get("policy");
     // Placement must be able to read what is stored.

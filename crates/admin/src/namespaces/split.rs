@@ -42,7 +42,7 @@ pub(super) async fn split(at: Permitted<Namespace>, query: Parameters, Body(posi
     let request = SplitRequest { range: bundle.range, topics: &topics, positions: &positions, limits };
     let cuts = algorithm.boundaries(&request).map_err(|error| Refusal::invalid(error.to_string()))?;
     if cuts.is_empty() {
-        return Err(Refusal::invalid(format!("{} finds no boundary that divides {bundle}", algorithm.name())));
+        return Err(Refusal::invalid(format!("{} found no split boundary in {bundle}", algorithm.name())));
     }
     let mut rest = bundle.clone();
     let mut parts = Vec::new();

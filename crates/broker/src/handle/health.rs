@@ -42,7 +42,7 @@ impl Handle {
             let found = entry(&topic, position).await?;
             // The broker may have noted something of it.
             if !found.entry.ends_with(&sent) {
-                let why = format!("{name} gives another message at {position} than was stored there");
+                let why = format!("the message read from {name} at {position} differs from the one written");
                 return Err(Failure::new(ServerError::PersistenceError, why));
             }
             Ok(())

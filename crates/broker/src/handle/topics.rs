@@ -214,7 +214,7 @@ impl Handle {
     #[boxed]
     pub async fn internal_stats(&self, name: &TopicName) -> Result<InternalStats, Failure> {
         self.with_topic(name, |topic| async move {
-            internal(&topic).ok_or_else(|| Failure::not_allowed("a non-persistent topic is not stored"))
+            internal(&topic).ok_or_else(|| Failure::not_allowed("a non-persistent topic has no storage"))
         })
         .await
     }

@@ -11,11 +11,11 @@ use crate::security::{login, may_be_broker};
 /// Why a broker that knows the secret is not let in.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Unwelcome {
-    #[error("it does not say who it is, as brokerClientAuthenticationPlugin has it here: {0}")]
+    #[error("the peer failed to authenticate, which brokerClientAuthenticationPlugin requires: {0}")]
     Silent(ConnectionError),
     #[error(transparent)]
     Refused(#[from] plerion_auth::Refused),
-    #[error("its role {0} is none of superUserRoles")]
+    #[error("the peer's role {0} is not in superUserRoles")]
     Role(String),
 }
 

@@ -39,10 +39,10 @@ impl Desk {
     /// Answers another broker.
     pub(super) async fn answer(&self, request: &[u8]) -> PeerAnswer {
         let refused = |why: &str| PeerAnswer { status: 503, body: why.into() };
-        let Ok(request) = postcard::from_bytes(request) else { return refused("the request is not understood") };
+        let Ok(request) = postcard::from_bytes(request) else { return refused("malformed request") };
         match self.ask(request).await.as_ref().map(postcard::to_stdvec) {
             Some(Ok(body)) => PeerAnswer { status: 200, body },
-            _ => refused("this broker does not lead"),
+            _ => refused("this broker is not the leader"),
         }
     }
 }

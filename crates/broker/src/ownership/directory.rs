@@ -36,7 +36,7 @@ impl Directory {
     pub(super) async fn follow(self: Arc<Self>) {
         loop {
             match self.store.watch(BROKERS).await {
-                Err(error) => tracing::warn!(%error, "the addresses of brokers cannot be watched yet"),
+                Err(error) => tracing::warn!(%error, "failed to watch broker addresses; will retry"),
                 Ok(mut changes) => loop {
                     match self.read_all().await {
                         Ok(known) => {
@@ -44,7 +44,7 @@ impl Directory {
                             self.known.send_replace(known);
                         }
                         Err(error) => {
-                            tracing::warn!(%error, "the addresses of brokers cannot be read");
+                            tracing::warn!(%error, "failed to read broker addresses");
                             tokio::time::sleep(RETRY).await;
                             continue;
                         }
@@ -93,7 +93,7 @@ impl Directory {
         match serde_json::from_slice(&row.value) {
             Ok(data) => Ok(Some(Arc::new(data))),
             Err(error) => {
-                tracing::error!(broker, %error, "a broker's entry cannot be read and is left out");
+                tracing::error!(broker, %error, "failed to parse broker registration; skipping it");
                 Ok(None)
             }
         }

@@ -26,9 +26,8 @@ impl Cluster {
         let mut epochs = self.own_epochs();
         for broker in self.brokers().into_iter().filter(|broker| *broker != self.me) {
             let answer = self.question(&broker, Question::Epochs).await?;
-            let told: Vec<u64> = serde_json::from_slice(&answer.body).map_err(|error| {
-                Failure::not_ready(format!("the broker {broker} does not tell its epochs: {error}"))
-            })?;
+            let told: Vec<u64> = serde_json::from_slice(&answer.body)
+                .map_err(|error| Failure::not_ready(format!("failed to get epochs from broker {broker}: {error}")))?;
             epochs.extend(told.into_iter().map(Epoch));
         }
         Ok(epochs)

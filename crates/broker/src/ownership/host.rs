@@ -185,7 +185,7 @@ impl BundleHost for Host {
         });
         async move {
             if tokio::time::timeout(within, closing).await.is_err() {
-                tracing::warn!(unit = %unit_name, "closing the bundle takes too long, its next owner recovers it");
+                tracing::warn!(unit = %unit_name, "closing the bundle timed out; its next owner will recover it");
             }
         }
         .boxed_local()

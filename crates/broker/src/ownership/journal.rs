@@ -97,7 +97,7 @@ impl Journal for TopicJournal {
         let is_sent = self.opening.borrow().as_ref().is_some_and(|opening| opening.send((entry, done)).is_ok());
         async move {
             let stored = if is_sent { stored.await.ok() } else { None };
-            stored.unwrap_or_else(|| Err("it is not open".into())).map_err(JournalError)
+            stored.unwrap_or_else(|| Err("the topic is not loaded".into())).map_err(JournalError)
         }
         .boxed_local()
     }
@@ -117,7 +117,7 @@ async fn store(topic: Rc<Topic>, mut queue: mpsc::UnboundedReceiver<Append>) {
 
 /// Everything in the topic, without what compaction took away.
 async fn read(topic: &Topic) -> Result<Vec<Message>, Failure> {
-    let log = topic.log().cloned().ok_or_else(|| Failure::not_ready("the topic keeps nothing"))?;
+    let log = topic.log().cloned().ok_or_else(|| Failure::not_ready("the topic is non-persistent"))?;
     log.read_compacted(true);
     let (mut from, end) = (Position::EARLIEST, log.last_confirmed());
     let mut messages = Vec::new();
@@ -128,7 +128,7 @@ async fn read(topic: &Topic) -> Result<Vec<Message>, Failure> {
         for entry in &reading.entries {
             match message(&entry.bytes) {
                 Some(message) => messages.push(message),
-                None => tracing::error!(position = ?entry.position, "an entry of {TOPIC} is no record"),
+                None => tracing::error!(position = ?entry.position, "an entry of {TOPIC} is not an ownership record"),
             }
         }
     }

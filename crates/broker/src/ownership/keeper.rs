@@ -77,7 +77,7 @@ impl Keeper {
             if self.core.cluster.get().is_some() {
                 match Sequencer::begin(journal, store.clone(), leading.broker.clone()).await {
                     Ok(sequencer) => break Rc::new(sequencer),
-                    Err(error) => tracing::warn!(%error, "the table of service units is taken over later"),
+                    Err(error) => tracing::warn!(%error, "failed to take over the service unit table; will retry"),
                 }
             }
             sleep(RETRY).await;
@@ -116,7 +116,7 @@ impl Keeper {
                 _ => Ok(()),
             };
             if let Err(error) = outcome {
-                tracing::warn!(%error, "the table of service units stays where it is for now");
+                tracing::warn!(%error, "failed to migrate the service unit table; will retry");
             }
             let state = (sequencer.home(), syncer);
             if told.replace(state) != Some(state) {
@@ -144,10 +144,10 @@ pub(crate) const TOPIC_READER: &str = "loadManagerServiceUnitStateTableViewClass
 fn explain(state: (Home, TableSyncer)) {
     match state {
         (Home::Both, TableSyncer::None) => {
-            tracing::warn!("some brokers use the table on the topic, others that in the metadata store: both are kept");
+            tracing::warn!("brokers use both service unit tables; keeping the topic and the metadata store in sync");
         }
         (Home::MetadataStore, TableSyncer::ToMetadataStore) | (Home::SystemTopic, TableSyncer::ToSystemTopic) => {
-            tracing::warn!("there is nothing to copy from: the table of service units is where it is to be copied to");
+            tracing::warn!("the service unit table is already at the syncer's destination; nothing to migrate");
         }
         _ => {}
     }
@@ -159,7 +159,7 @@ async fn copy(sequencer: &Sequencer<TopicJournal>) {
         if sequencer.home() == Home::Both
             && let Err(error) = sequencer.follow_store().await
         {
-            tracing::warn!(%error, "the table is compared again with its copy");
+            tracing::warn!(%error, "failed to synchronize the service unit tables; will retry");
         }
         sleep(RETRY).await;
     }

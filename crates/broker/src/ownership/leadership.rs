@@ -56,12 +56,12 @@ impl Leadership {
     pub(super) async fn follow(self: Arc<Self>, core: Arc<Core>) {
         loop {
             match observe_leader(core.metadata.clone(), LEADER).await {
-                Err(error) => tracing::warn!(%error, "the leader cannot be watched"),
+                Err(error) => tracing::warn!(%error, "failed to watch the leader"),
                 Ok(mut leaders) => {
                     while let Some(leader) = leaders.next().await {
                         match leader {
                             Ok(leader) => self.change(&core, leader.as_ref().and_then(leading)).await,
-                            Err(error) => tracing::warn!(%error, "who leads is not known"),
+                            Err(error) => tracing::warn!(%error, "failed to determine the leader"),
                         }
                     }
                     return;

@@ -126,7 +126,7 @@ impl Exchange {
             };
             // One that lasted is begun anew at once; what goes wrong again and again is said once.
             if begun.elapsed() > CONNECT || told != why {
-                tracing::info!(%broker, why, "no link");
+                tracing::info!(%broker, why, "failed to connect to peer");
                 told = why;
             }
             tokio::time::sleep_until(begun + REDIAL).await;
@@ -180,15 +180,15 @@ impl Exchange {
     pub(super) async fn listen(self: Rc<Self>, stream: TcpStream, is_tls: bool) {
         let opened = match tokio::time::timeout(CONNECT, streams::accept(&self.core, stream, is_tls)).await {
             Ok(Ok(opened)) => opened,
-            Ok(Err(error)) => return tracing::warn!(%error, "a link was refused"),
-            Err(_) => return tracing::warn!("a link was refused: it does not agree on TLS in time"),
+            Ok(Err(error)) => return tracing::warn!(%error, "rejected peer connection"),
+            Err(_) => return tracing::warn!("rejected peer connection: TLS handshake timed out"),
         };
         let mut connection = match self.establish(opened.stream, opened.session, None).await {
             Ok(connection) => connection,
-            Err(error) => return tracing::warn!(%error, "a link was refused"),
+            Err(error) => return tracing::warn!(%error, "rejected peer connection"),
         };
         if let Err(why) = credentials::examine(&self.core, &mut connection, opened.certificate.as_deref()).await {
-            return tracing::warn!(broker = connection.name, %why, "a link was refused");
+            return tracing::warn!(broker = connection.name, %why, "rejected peer connection");
         }
         let broker = BrokerId::from(&*connection.name);
         let (_silent, mut outgoing) = mpsc::channel(1);
@@ -218,13 +218,13 @@ impl Exchange {
                     }
                     Ok(Some(Envelope::Part(..)) | None) => {}
                     // One of a later version: whoever waits for its effect has a deadline.
-                    Err(error) => tracing::warn!(%broker, %error, "a message of a broker is not understood"),
+                    Err(error) => tracing::warn!(%broker, %error, "failed to decode peer message"),
                 }
             }
         };
         tokio::select! {
             ended = connection.carry(&mut endpoint, &mut outgoing, &incoming, Bytes::new) => {
-                tracing::debug!(%broker, ?ended, "link ended");
+                tracing::debug!(%broker, ?ended, "peer connection closed");
             }
             () = listening => {}
         }

@@ -40,7 +40,7 @@ impl Queues {
         let parts = match envelope.encode() {
             Ok(parts) => parts,
             Err(error) => {
-                tracing::error!(broker = %to, %error, "a message to a broker cannot be written");
+                tracing::error!(broker = %to, %error, "failed to encode peer message");
                 return false;
             }
         };

@@ -92,7 +92,7 @@ impl Exchange {
         match question {
             Question::Rest(request) => match self.responder.get().cloned() {
                 Some(responder) => responder(request).await,
-                None => refused("the broker has no REST interface".to_owned()),
+                None => refused("the broker's admin API is not running".to_owned()),
             },
             Question::Acknowledged(_, command) => crate::registry::forwarding::receive(&self.core, &command).await,
             Question::Moves => self.by_cluster(async |cluster| cluster.tell_moves().await).await,
@@ -107,7 +107,9 @@ impl Exchange {
                 .await
             }
             Question::OpenTopics(namespace) => {
-                let Ok(namespace) = namespace.parse() else { return refused(format!("{namespace} is no namespace")) };
+                let Ok(namespace) = namespace.parse() else {
+                    return refused(format!("invalid namespace name {namespace}"));
+                };
                 match crate::listing::open(&self.core, &namespace).await {
                     Ok(topics) => PeerAnswer { status: 200, body: serde_json::to_vec(&topics).unwrap_or_default() },
                     Err(failure) => refused(failure.to_string()),

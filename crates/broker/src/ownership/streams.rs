@@ -46,7 +46,7 @@ pub(super) struct Opened {
 /// Why a broker is not reached.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DialError {
-    #[error("it has no {0} address, and brokerClientTlsEnabled asks for one")]
+    #[error("the peer has no {0} address; check brokerClientTlsEnabled")]
     Address(&'static str),
     #[error(transparent)]
     Setup(#[from] SetupError),

@@ -36,7 +36,7 @@ pub(super) async fn fence_all(core: Arc<Core>, mut taken: mpsc::UnboundedReceive
         }
         for (namespace, bundles) in namespaces {
             while let Err(failure) = crate::unattended::fence(&core, &namespace, &bundles).await {
-                tracing::warn!(%namespace, %failure, "topics of an earlier owner are fenced later");
+                tracing::warn!(%namespace, %failure, "failed to fence the previous owner's topics; will retry");
                 sleep(CALM).await;
             }
         }

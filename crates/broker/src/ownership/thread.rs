@@ -122,7 +122,7 @@ impl Thread {
         let run = move || {
             let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
                 Ok(runtime) => runtime,
-                Err(error) => return tracing::error!(%error, "ownership cannot be decided"),
+                Err(error) => return tracing::error!(%error, "failed to start ownership runtime"),
             };
             LocalSet::new().block_on(&runtime, async move {
                 let (handle, balancer, standing) = begin(&shared, name.clone(), ears);
@@ -135,13 +135,13 @@ impl Thread {
                     Membership::leave(store, &name).await
                 };
                 if !matches!(tokio::time::timeout(LEAVE, leaving).await, Ok(Ok(()))) {
-                    tracing::warn!("the other brokers are told by the end of the session that this one is gone");
+                    tracing::warn!("failed to deregister this broker; peers will notice when its session expires");
                 }
             });
         };
         let thread = thread::Builder::new().name("ownership".into()).spawn(run).map_err(StartError::Thread)?;
         let (handle, balancer) =
-            told.await.map_err(|_| StartError::Thread(std::io::Error::other("the runtime does not start")))?;
+            told.await.map_err(|_| StartError::Thread(std::io::Error::other("failed to start the runtime")))?;
         let (inputs, term) = (inputs.0, core.epoch);
         let cluster = Cluster {
             me,
@@ -204,9 +204,9 @@ fn begin(core: &Arc<Core>, me: BrokerId, ears: Ears) -> (Handle, plerion_balance
     let deposing = store.clone();
     spawn_local(async move {
         while let Some(leader) = dead.recv().await {
-            tracing::warn!(%leader, "the leader refuses connections: another one is elected");
+            tracing::warn!(%leader, "the leader refuses connections; starting a new election");
             if let Err(error) = election::depose(&*deposing, &leader).await {
-                tracing::warn!(%leader, %error, "the leader stays until its session ends");
+                tracing::warn!(%leader, %error, "failed to replace the leader; waiting for its session to expire");
             }
         }
     });
@@ -239,7 +239,7 @@ async fn listen(exchange: Rc<Exchange>, mut accepted: mpsc::UnboundedReceiver<Ac
             Ok(stream) => {
                 spawn_local(Rc::clone(&exchange).listen(stream, is_tls));
             }
-            Err(error) => tracing::warn!(%error, "a link is not served"),
+            Err(error) => tracing::warn!(%error, "failed to register peer connection"),
         }
     }
 }

@@ -26,7 +26,7 @@ pub(crate) enum Moving {
 }
 
 fn failed(name: &BundleName, error: plerion_topic::Error) -> HostFailure {
-    tracing::warn!(bundle = %name, %error, "the bundle does not move warm");
+    tracing::warn!(bundle = %name, %error, "failed to transfer the bundle's in-memory state");
     if Failure::from(error).is_fenced { HostFailure::Fenced } else { HostFailure::Unavailable }
 }
 
@@ -47,7 +47,7 @@ impl Shard {
         let bundle = match self.bundle(&name, None).await {
             Ok(bundle) => bundle,
             Err(failure) => {
-                tracing::warn!(bundle = %name, %failure, "the bundle cannot be moved");
+                tracing::warn!(bundle = %name, %failure, "failed to move bundle");
                 // Who does not listen any more has ended the move.
                 let _ = out.send(Err(HostFailure::Unavailable));
                 return;
@@ -154,7 +154,9 @@ impl Shard {
         let Some(Moving::Here(standby, changes)) = self.registry.moving.borrow_mut().remove(name) else { return };
         let Serving { bundle, topics } = match standby.serve(epoch, seal) {
             Ok(serving) => serving,
-            Err(error) => return tracing::warn!(bundle = %name, %error, "the bundle is opened as after a crash"),
+            Err(error) => {
+                return tracing::warn!(bundle = %name, %error, "failed to resume from transferred state; recovering the bundle from storage");
+            }
         };
         settled(&self.registry.bundles, name.clone(), &Ok(bundle.clone()));
         spawn_local(self.clone().watch_bundle(name.clone(), bundle));

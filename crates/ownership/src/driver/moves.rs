@@ -25,10 +25,10 @@ pub struct Move {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CancelError {
     /// There is none.
-    #[error("it is not being moved from this broker")]
+    #[error("the bundle is not being moved from this broker")]
     NotMoving,
     /// Its records are being written: it ends in moments.
-    #[error("it is too late to cancel the move")]
+    #[error("too late to cancel the move")]
     TooLate,
 }
 

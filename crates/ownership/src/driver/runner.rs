@@ -142,7 +142,7 @@ pub fn start<H: BundleHost, L: Links>(parts: Parts<H, L>) -> Handle {
 async fn follow(table: Arc<dyn TableStore>, inputs: mpsc::UnboundedSender<Input>) {
     while !inputs.is_closed() {
         match open(&*table).await {
-            Err(error) => tracing::warn!(%error, "the table of service units cannot be read yet"),
+            Err(error) => tracing::warn!(%error, "failed to read the service unit table; will retry"),
             Ok((rows, mut changes)) => {
                 let _ = inputs.send(Input::Table(Change::All(rows)));
                 while let Some(change) = changes.next().await {

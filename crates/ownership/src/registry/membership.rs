@@ -48,7 +48,7 @@ impl Membership {
             let pause = match ensure(&*self.store, &mine, value).await.and(shown) {
                 Ok(()) => RECONCILE,
                 Err(error) => {
-                    tracing::warn!(%error, "this broker's entry could not be written");
+                    tracing::warn!(%error, "failed to register this broker");
                     RETRY
                 }
             };
@@ -100,7 +100,7 @@ pub async fn observe(store: SharedMetadataStore, inputs: mpsc::UnboundedSender<I
     let mut changes = loop {
         match store.watch(OWNERS).await {
             Ok(watch) => break watch,
-            Err(error) => tracing::warn!(%error, "brokers cannot be watched yet"),
+            Err(error) => tracing::warn!(%error, "failed to watch the broker registry; will retry"),
         }
         sleep(RETRY).await;
     };
@@ -119,7 +119,7 @@ pub async fn observe(store: SharedMetadataStore, inputs: mpsc::UnboundedSender<I
                     tell_brokers(&mut known, present, &inputs);
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "brokers cannot be read");
+                    tracing::warn!(%error, "failed to read the broker registry");
                     sleep(RETRY).await;
                 }
             },
@@ -158,7 +158,7 @@ async fn read_all(store: &dyn MetadataStore) -> Result<Vec<(BrokerId, Presence)>
         let Some(row) = store.get(&path::child(OWNERS, &name)).await? else { continue };
         match serde_json::from_slice(&row.value) {
             Ok(presence) => brokers.push((name.into(), presence)),
-            Err(error) => tracing::error!(broker = name, %error, "a broker's entry cannot be read and is left out"),
+            Err(error) => tracing::error!(broker = name, %error, "failed to parse broker registration; skipping it"),
         }
     }
     Ok(brokers)

@@ -64,7 +64,7 @@ async fn read(store: &dyn MetadataStore) -> Result<Option<(Written, u64)>, Error
     let Some(row) = store.get(HOME).await? else { return Ok(None) };
     match serde_json::from_slice(&row.value) {
         Ok(written) => Ok(Some((written, row.stat.version))),
-        Err(_) => Err(Error::Corrupt { path: HOME.to_owned(), why: "it does not say where the table is" }),
+        Err(_) => Err(Error::Corrupt { path: HOME.to_owned(), why: "invalid location of the service unit table" }),
     }
 }
 

@@ -55,7 +55,7 @@ pub enum Change {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TableError {
     /// Nothing was changed; the same call may succeed later.
-    #[error("the table of service units cannot be reached: {0}")]
+    #[error("the service unit table is unavailable: {0}")]
     Unavailable(String),
     /// The write happened or did not, and reading it back could not tell: read again before anything else.
     #[error("the outcome of writing the record of {unit} is unknown")]
@@ -64,7 +64,7 @@ pub enum TableError {
         unit: BundleName,
     },
     /// The record may not follow the one it was to replace.
-    #[error("the record of {unit} may not go from {from:?} to {to:?} in this way")]
+    #[error("invalid ownership transition for {unit} from {from:?} to {to:?}")]
     Illegal {
         /// The unit.
         unit: BundleName,
@@ -74,7 +74,7 @@ pub enum TableError {
         to: ServiceUnitState,
     },
     /// What is stored is no record.
-    #[error("what is stored for {unit} is no record: {why}")]
+    #[error("the ownership record of {unit} is corrupt: {why}")]
     Malformed {
         /// The unit.
         unit: BundleName,
@@ -82,7 +82,7 @@ pub enum TableError {
         why: String,
     },
     /// The name is not `tenant/namespace/0x…_0x…`.
-    #[error("{unit} does not name a service unit: tenant/namespace/0x…_0x… is expected")]
+    #[error("invalid service unit name {unit}: expected tenant/namespace/0x…_0x…")]
     Name {
         /// The name.
         unit: BundleName,

@@ -24,17 +24,17 @@ impl Source for BookKeeperFigures {
     fn write(&self, to: &mut Exposition) {
         let (metrics, now) = (self.store.metrics(), self.clock.monotonic());
         for (name, help, operation) in [
-            ("LEDGER_CREATE", "How long it took to make a ledger, in milliseconds.", &metrics.creates),
-            ("LEDGER_DELETE", "How long it took to delete a ledger, in milliseconds.", &metrics.deletes),
-            ("LEDGER_RECOVER", "How long it took to recover a ledger, in milliseconds.", &metrics.recoveries),
-            ("ADD_ENTRY", "How long entries waited for their acknowledgement, in milliseconds.", &metrics.adds),
-            ("READ_ENTRY", "How long it took to read entries from bookies, in milliseconds.", &metrics.reads),
+            ("LEDGER_CREATE", "Ledger creation latency in milliseconds.", &metrics.creates),
+            ("LEDGER_DELETE", "Ledger deletion latency in milliseconds.", &metrics.deletes),
+            ("LEDGER_RECOVER", "Ledger recovery latency in milliseconds.", &metrics.recoveries),
+            ("ADD_ENTRY", "Add latency until the ack quorum, in milliseconds.", &metrics.adds),
+            ("READ_ENTRY", "Read latency in milliseconds.", &metrics.reads),
         ] {
             self.summary(to, &format!("{CLIENT}_{name}"), help, operation, now);
         }
         for (name, help, counter) in [
-            ("NUM_ENSEMBLE_CHANGE", "How often bookies of an open ledger were replaced.", &metrics.ensemble_changes),
-            ("READ_ENTRY_DM", "Answers of bookies that were not the entry asked for.", &metrics.digest_mismatches),
+            ("NUM_ENSEMBLE_CHANGE", "Ensemble changes.", &metrics.ensemble_changes),
+            ("READ_ENTRY_DM", "Bookie responses with a corrupt or wrong entry.", &metrics.digest_mismatches),
         ] {
             self.counter(to, &format!("{CLIENT}_{name}"), help, counter);
         }
@@ -49,20 +49,20 @@ impl BookKeeperFigures {
             let id = id.as_str().replace(|char: char| !char.is_ascii_alphanumeric(), "_");
             let name = |figure: &str| format!("{CHANNEL}_bookie_{id}_{figure}");
             for (figure, help, operation) in [
-                ("ADD_ENTRY", "How long the bookie took to add an entry, in milliseconds.", &bookie.adds),
-                ("READ_ENTRY", "How long the bookie took to read entries, in milliseconds.", &bookie.reads),
+                ("ADD_ENTRY", "Add latency of the bookie in milliseconds.", &bookie.adds),
+                ("READ_ENTRY", "Read latency of the bookie in milliseconds.", &bookie.reads),
             ] {
                 self.summary(to, &name(figure), help, operation, now);
             }
             for (figure, help, count) in [
-                ("TIMEOUT_ADD_ENTRY", "Entries that the bookie did not add in time.", &bookie.late_adds),
-                ("TIMEOUT_READ_ENTRY", "Reads that the bookie did not answer in time.", &bookie.late_reads),
+                ("TIMEOUT_ADD_ENTRY", "Adds to the bookie that timed out.", &bookie.late_adds),
+                ("TIMEOUT_READ_ENTRY", "Reads from the bookie that timed out.", &bookie.late_reads),
             ] {
                 to.family(&name(figure), "summary", help);
                 let count = count.load(Ordering::Relaxed);
                 to.sample(&format!("{}_count", name(figure)), &self.labels(&[("success", "true")]), count);
             }
-            let help = "Connections to the bookie that could not be made.";
+            let help = "Failed connections to the bookie.";
             self.counter(to, &name("FAILED_CONNECTION_COUNTER"), help, &bookie.failed_connections);
         }
     }

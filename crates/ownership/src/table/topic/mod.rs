@@ -53,7 +53,7 @@ impl<L: Leader> TopicTable<L> {
         match self.0.ask(request).await {
             Some(Response::Unavailable(why)) => Err(TableError::Unavailable(why)),
             Some(response) => Ok(response),
-            None => Err(TableError::Unavailable("the leader does not answer".into())),
+            None => Err(TableError::Unavailable("the leader did not respond".into())),
         }
     }
 
@@ -85,7 +85,7 @@ fn malformed(unit: &BundleName, why: &str) -> TableError {
 }
 
 fn row(unit: &BundleName, stored: &Stored) -> Result<Row, TableError> {
-    stored.row().ok_or_else(|| malformed(unit, "the leader sent something else"))
+    stored.row().ok_or_else(|| malformed(unit, "unexpected message from the leader"))
 }
 
 fn rows(stored: Vec<(BundleName, Stored)>) -> Vec<(BundleName, Row)> {
@@ -93,7 +93,7 @@ fn rows(stored: Vec<(BundleName, Stored)>) -> Vec<(BundleName, Row)> {
 }
 
 fn unexpected() -> TableError {
-    TableError::Unavailable("the leader answers something else".into())
+    TableError::Unavailable("unexpected response from the leader".into())
 }
 
 impl<L: Leader> TableStore for TopicTable<L> {

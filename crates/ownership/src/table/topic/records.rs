@@ -51,7 +51,7 @@ impl Records {
         let decoded = match message.value.as_deref().map(codec::decode).transpose() {
             Ok(decoded) => decoded,
             Err(error) => {
-                tracing::error!(unit = %message.unit, %error, "a message is no record and does not count");
+                tracing::error!(unit = %message.unit, %error, "failed to parse ownership message; skipping it");
                 return false;
             }
         };

@@ -35,7 +35,7 @@ pub trait Journal: 'static {
 
 /// Why the topic cannot be read or written.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the topic of service units: {0}")]
+#[error("service unit topic: {0}")]
 pub struct JournalError(pub String);
 
 /// The table, for as long as a broker leads.
@@ -92,7 +92,7 @@ impl<J: Journal> Sequencer<J> {
     /// Answers a request. Not to be cancelled: a write that has begun has to be seen to its end.
     pub async fn answer(&self, request: Request) -> Response {
         if self.home.get() == Home::MetadataStore {
-            return Response::Unavailable("the table of service units is in the metadata store".into());
+            return Response::Unavailable("the service unit table is in the metadata store".into());
         }
         let outcome = match request {
             Request::Get(unit) => self.get(&unit).await.map(|row| Response::Row(row.as_ref().and_then(Stored::of))),
@@ -231,7 +231,7 @@ impl<J: Journal> Sequencer<J> {
     /// Appends a message, and tells whether it stands. Who follows the changes hears of it if it is to be `told`.
     pub(super) async fn append(&self, message: &Message, told: bool) -> Result<bool, TableError> {
         if let Err(error) = self.journal.append(message).await {
-            tracing::warn!(unit = %message.unit, %error, "the table is read again");
+            tracing::warn!(unit = %message.unit, %error, "the service unit table is being reloaded");
             self.known.borrow_mut().is_complete = false;
             return Err(TableError::Unknown { unit: message.unit.clone() });
         }

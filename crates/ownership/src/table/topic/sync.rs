@@ -67,7 +67,7 @@ impl<J: Journal> Sequencer<J> {
     async fn settle_in(&self, home: Home) -> Result<(), TableError> {
         self.begin_numbers(&mut *self.seat.lock().await, home).await?;
         self.home.set(home);
-        tracing::info!(?home, "the table of service units");
+        tracing::info!(?home, "the service unit table");
         Ok(())
     }
 
