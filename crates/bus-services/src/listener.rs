@@ -26,12 +26,18 @@ pub(crate) async fn run(
             BusEvent::NodeLeft { node, .. } => {
                 let had_meters = catalogue.lock().remove(&node);
                 if had_meters {
-                    tracing::debug!(event = %"consumer_metrics_removed", instance = &*node.instance_id);
+                    tracing::debug!(
+                        event = %"consumer_metrics_removed", instance = &*node.instance_id,
+                        "removed meters"
+                    );
                 }
             }
             BusEvent::AdminNotification { source, payload_type, payload } if payload_type == ADMIN_NOTIFICATION => {
                 if let Err(error) = apply_notification(&mut catalogue.lock(), &source, &payload) {
-                    tracing::warn!(event = %"admin_notification_decode_failed", source = &*source.instance_id, %error);
+                    tracing::warn!(
+                        event = %"admin_notification_decode_failed", source = &*source.instance_id, %error,
+                        "failed to decode notification; ignoring it"
+                    );
                 }
             }
             BusEvent::ViewChanged | BusEvent::AvailableViewChanged | BusEvent::BundleRegistered { .. } => {
@@ -53,7 +59,10 @@ pub(crate) async fn run(
 /// Attributes a notification to its session, whatever source the envelope claims.
 fn apply_notification(catalogue: &mut Catalogue, source: &Node, payload: &Bytes) -> Result<(), DecodeError> {
     let Some(body) = EventoMessage::decode(payload)?.body else {
-        tracing::debug!(event = %"admin_notification_empty", source = &*source.instance_id);
+        tracing::debug!(
+            event = %"admin_notification_empty", source = &*source.instance_id,
+            "ignored empty notification"
+        );
         return Ok(());
     };
     match body.simple_class() {
@@ -61,7 +70,10 @@ fn apply_notification(catalogue: &mut Catalogue, source: &Node, payload: &Bytes)
         "ConsumerStatsMessage" => catalogue.set_stats(source, ConsumerStats::parse(&to_plain_json(&body)?)),
         "PerformanceInvocationsMessage" => catalogue.performance_mut(source).add_invocations(&body.parse()?),
         "PerformanceServiceTimeMessage" => catalogue.performance_mut(source).add_service_time(&body.parse()?),
-        class => tracing::debug!(event = %"admin_notification_unhandled", source = &*source.instance_id, class),
+        class => tracing::debug!(
+            event = %"admin_notification_unhandled", source = &*source.instance_id, class,
+            "ignored unknown notification"
+        ),
     }
     Ok(())
 }

@@ -27,7 +27,10 @@ fn reply(request: &LocalRequest, responder: Responder, result: Result<Bytes, Fai
         Ok(response) => responder.respond(response),
         Err(failure) => {
             let LocalRequest { payload_type, id, .. } = request;
-            tracing::warn!(event = %"event_query_failed", payloadType = payload_type, correlationId = %id, %failure);
+            tracing::warn!(
+                event = %"event_query_failed", payloadType = payload_type, correlationId = %id, %failure,
+                "failed to serve event query"
+            );
             responder.refuse(failure);
         }
     }

@@ -87,9 +87,12 @@ impl Execution<'_> {
         let (response, is_deleted) = (commit.response.clone(), commit.deletes_aggregate);
         let seq = transaction.commit(commit).await?;
         let Command { name, aggregate_id, .. } = &self.command;
-        tracing::debug!(event = %"domain_event_stored", payloadType = name, aggregateId = aggregate_id, seq);
+        tracing::debug!(
+            event = %"domain_event_stored", payloadType = name, aggregateId = aggregate_id, seq,
+            "stored domain event"
+        );
         if is_deleted {
-            tracing::debug!(event = %"aggregate_deleted", aggregateId = aggregate_id);
+            tracing::debug!(event = %"aggregate_deleted", aggregateId = aggregate_id, "marked aggregate as deleted");
         }
         Ok(Outcome::Responded(response))
     }

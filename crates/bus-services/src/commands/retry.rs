@@ -45,7 +45,7 @@ impl Retry {
         if !error.is_retryable() || self.remaining_for_store() <= self.backoff {
             return Err(error);
         }
-        tracing::debug!(event = %"event_store_retry", %error);
+        tracing::debug!(event = %"event_store_retry", %error, "event store operation failed; will retry");
         tokio::time::sleep(self.backoff).await;
         self.backoff = (self.backoff * 2).min(MAX_BACKOFF);
         Ok(())
@@ -59,7 +59,10 @@ impl Retry {
 /// Logs the error that ended a command and converts it for the caller.
 pub(super) fn give_up(command: &Command, error: &Error) -> Failure {
     let Command { name, request_id, .. } = command;
-    tracing::warn!(event = %"command_failed", payloadType = name, correlationId = %request_id, %error);
+    tracing::warn!(
+        event = %"command_failed", payloadType = name, correlationId = %request_id, %error,
+        "failed to complete command"
+    );
     match error {
         Error::Timeout(_) => Failure::new(exception::REQUEST_TIMEOUT, error.to_string()),
         _ => illegal_state(error),

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use plerion_bus::{Call, CallError, LocalRequest, Responder, Target};
 use plerion_evento_wire::typed::ServiceCommandMessage;
+use plerion_evento_wire::{Failure, Text};
 use plerion_eventstore::{Begin, Command, Commit, Error, Load, Transaction};
 use uuid::Uuid;
 
@@ -12,11 +13,11 @@ use crate::envelope;
 use crate::worker::Context;
 
 pub(crate) async fn handle(context: &Context, request: LocalRequest, responder: Responder) {
-    let (envelope, message) = match envelope::open(&request.payload) {
+    let (envelope_id, command) = match open(&request) {
         Ok(opened) => opened,
         Err(failure) => return responder.refuse(failure),
     };
-    let (command, mut retry) = (store_command(&request, &message), Retry::within(request.timeout));
+    let mut retry = Retry::within(request.timeout);
     let transaction = match retry.begin(&context.store, &command).await {
         Ok(Begin::Started(transaction)) => transaction,
         Ok(Begin::Completed(response)) => return responder.respond(response),
@@ -41,7 +42,7 @@ pub(crate) async fn handle(context: &Context, request: LocalRequest, responder: 
             (response, None)
         }
     };
-    match Reply::of_service(response, &envelope.correlation_id, context.now_ms()) {
+    match Reply::of_service(response, &envelope_id, context.now_ms()) {
         Ok(Reply::Store(commit)) => match store(context, &command, transaction, commit).await {
             Ok(response) => responder.respond(response),
             Err(error) => responder.indeterminate(give_up(&command, &error)),
@@ -69,7 +70,10 @@ async fn store<'a>(
         };
         match transaction.commit(commit.clone()).await {
             Ok(seq) => {
-                tracing::debug!(event = %"service_event_stored", payloadType = command.name, seq);
+                tracing::debug!(
+                    event = %"service_event_stored", payloadType = command.name, seq,
+                    "stored service event"
+                );
                 return Ok(commit.response);
             }
             Err(error) => retry.back_off(error).await?,
@@ -77,7 +81,11 @@ async fn store<'a>(
     }
 }
 
-fn store_command(request: &LocalRequest, message: &ServiceCommandMessage) -> Command {
+/// Copies what the command needs, so that waiting for a late response does not keep the request's payload allocated.
+fn open(request: &LocalRequest) -> Result<(Text, Command), Failure> {
+    let (envelope, message) = envelope::open::<ServiceCommandMessage>(&request.payload)?;
     let [lock, aggregate_id] = [&message.lock_id, &message.aggregate_id].map(|id| id.as_deref().map(str::to_owned));
-    Command { request_id: request.id, name: request.payload_type.clone(), lock, aggregate_id, load: Load::Nothing }
+    let name = request.payload_type.clone();
+    let command = Command { request_id: request.id, name, lock, aggregate_id, load: Load::Nothing };
+    Ok((Text::from(&*envelope.correlation_id), command))
 }

@@ -53,7 +53,7 @@ impl Engine {
             }
         }
         let events = index.last_sequence();
-        tracing::info!(event = %"event_store_opened", events, replayed = events - indexed);
+        tracing::info!(event = %"event_store_opened", events, replayed = events - indexed, "opened event store");
         let (pending, queue) = mpsc::unbounded_channel();
         tokio::task::spawn_local(publish(queue, Rc::clone(&index)));
         Ok(Self { log, index, clock, last_assigned: Cell::new(events), pending })
