@@ -1,7 +1,7 @@
 //! Event queries over the bus and over REST.
 
 use futures::future::join_all;
-use plerion_bus_client::Call;
+use plerion_bus_client::{Call, Failure, envelope};
 use plerion_evento_wire::names::payload::{EVENT_FETCH, LAST_SEQUENCE};
 use plerion_evento_wire::typed::*;
 use tokio::join;
@@ -64,4 +64,15 @@ async fn expired_and_invalid_queries_are_rejected() {
         let (status, body) = server.http("GET", path).await;
         assert!(status == 400 && body["reason"].is_string(), "{path}: {status} {body}");
     }
+}
+
+#[tokio::test]
+async fn e09_e10_failing_application_query_is_relayed_and_stores_nothing() {
+    let server = Server::start().await;
+    let failure = || Failure::new("shop.Denied", "denied");
+    let deny = move |request| envelope::respond(request, move |_: QueryMessage| async move { Err(failure()) });
+    let shop = server.service("shop").query("Find", deny).connect().await.unwrap();
+    let response = shop.call(Call::enveloped("Find", &QueryMessage::default())).await.unwrap();
+    assert_eq!(envelope::open(&response), Err(failure()));
+    assert_counted(&shop, 0).await;
 }

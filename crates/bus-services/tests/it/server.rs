@@ -64,6 +64,7 @@ impl Server {
 
     pub(crate) fn service(&self, bundle_id: &str) -> Builder {
         Client::builder(self.bus.local_addr(), bundle_id)
+            .options(|options| (options.connect_timeout, options.request_timeout) = (TIMEOUT, TIMEOUT))
     }
 
     pub(crate) async fn caller(&self) -> Client {

@@ -52,3 +52,14 @@ fn mix(mut value: u64) -> u64 {
     value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     value ^ (value >> 31)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hash_matches_stored_filters() {
+        let filter = BloomFilter::new((1..6_u8).map(|low| Uuid::from_u64_pair(7, low.into())));
+        assert_eq!(filter.0, [0x2811_8048_0190_299a, 0x8082_0000_0001_1000]);
+    }
+}

@@ -135,3 +135,31 @@ impl Record {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FORMAT_1: &[u8] = b"\x08\x01\x10\x07\x18\x63\x22\x02id\x28\x01\x32\x06\x08\x04\x10\x05\x18\x06\x3a\x05Added\
+        \x42\x02IT\x4a\x05event\x52\x05state\x58\x01\x61\x01\0\0\0\0\0\0\0\x69\x02\0\0\0\0\0\0\0\x72\x03Add\
+        \x7a\x01<\x82\x01\x01>";
+
+    #[test]
+    fn format_1_stays_readable() {
+        let record = Record::parse(FORMAT_1.into(), 7).unwrap();
+        assert_eq!(record.encode_to_vec(), FORMAT_1);
+        assert_eq!((record.stream(), record.request_id()), (Some("id"), Uuid::from_u64_pair(1, 2)));
+        assert_eq!(record.previous, Some(Link { sequence: 4, ledger: 5, entry: 6 }));
+        assert_eq!((record.response(), record.snapshot.clone()), ("<event>".into(), Some("state".into())));
+        let event = Event { name: "Added".into(), context: "IT".into(), message: "event".into() };
+        assert_eq!((record.created_at_ms, record.into_event().event), (99, event));
+    }
+
+    #[test]
+    fn later_format_wrong_sequence_and_truncation_are_rejected() {
+        let later = [b"\x08\x02", &FORMAT_1[2..]].concat();
+        for (bytes, sequence) in [(&later[..], 7), (FORMAT_1, 8), (&FORMAT_1[..9], 7)] {
+            assert!(matches!(Record::parse(Bytes::copy_from_slice(bytes), sequence), Err(Error::Corrupt(_))));
+        }
+    }
+}

@@ -177,6 +177,24 @@ fn rejected_row_fails_only_its_own_command() {
 
 #[test]
 #[ignore = "needs PostgreSQL: tests/engines/run"]
+fn k03_k04_failed_release_fails_no_command_and_the_lease_expires() {
+    let schema = Schema::new();
+    with_store(schema.with_short_lease(), async |store| {
+        // A foreign key makes the release's DELETE fail.
+        let held = begin(store, command("a")).await;
+        schema
+            .sql("CREATE UNLOGGED TABLE pin (key text REFERENCES plerion__leases); INSERT INTO pin VALUES ('a')")
+            .await;
+        let same_batch = begin(store, Command { lock: None, ..command("b") }).await;
+        drop(held);
+        same_batch.commit(commit(0)).await.unwrap();
+        assert_eq!(schema.sql("SELECT lock_key FROM plerion__leases").await, ["a"]);
+        begin(store, command("a")).await;
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: tests/engines/run"]
 fn only_expired_responses_are_pruned() {
     let schema = Schema::new();
     with_store(schema.config(), async |store| {

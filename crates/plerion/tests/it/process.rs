@@ -26,9 +26,15 @@ pub(crate) struct Broker {
 impl Broker {
     /// Starts a broker on free ports with its data in `data`, and waits until it serves.
     pub(crate) fn start(data: &std::path::Path, more: &[&str]) -> (Self, Vec<String>) {
+        Self::start_with_env(data, more, &[])
+    }
+
+    /// As [`start`](Self::start), with environment variables.
+    pub(crate) fn start_with_env(data: &std::path::Path, more: &[&str], env: &[(&str, &str)]) -> (Self, Vec<String>) {
         let data = data.to_str().expect("UTF-8");
         let free = ["--set", "brokerServicePort=0", "--set", "webServicePort=0", "--log-format", "json"];
         let mut command = plerion(&["standalone", "--data", data]);
+        command.envs(env.iter().copied());
         let mut child = command.args(free).args(more).stderr(Stdio::piped()).spawn().expect("the binary runs");
         let log = BufReader::new(child.stderr.take().expect("piped"));
         let mut broker = Self { child, log };

@@ -1,5 +1,7 @@
 //! `plerion standalone`: start, refusals, end.
 
+mod event_store;
+
 use std::fs;
 
 use serde_json::Value;
