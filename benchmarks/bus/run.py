@@ -5,6 +5,7 @@ import argparse
 import os
 import re
 import resource
+import signal
 import statistics
 import subprocess
 import tempfile
@@ -14,7 +15,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from servers import Figures, broker, bus, nats, run_callers
+from servers import Figures, broker, bus, nats, run_callers, running
 
 Rows = Iterator[tuple[str, Figures]]
 
@@ -100,9 +101,15 @@ def postgres(options: argparse.Namespace) -> Rows:
     insert = "INSERT INTO bench_inserts (body) VALUES (repeat('x', 256))"
     report = subprocess.check_output([*pgbench, options.postgres], input=insert, text=True)
     yield "pgbench, one insert", {"per second": float(re.findall(r"tps = ([\d.]+)", report)[0])}
-    with bus(options.plerion, f"evento.es.postgres.url={options.postgres}") as server, server.handler(COMMANDS):
+    database = f"evento.es.postgres.url={options.postgres}"
+    with bus(options.plerion, database) as server, server.handler(COMMANDS):
         server.call_for(1, COMMANDS)
         yield "commands, PostgreSQL", server.call_for(options.seconds, COMMANDS)
+        # A second server is stopped in mid-load, while it holds the locks of other aggregates.
+        with bus(options.plerion, database) as holder, running(*holder.bench(COMMANDS, f"--name=H{time.time_ns()}")):
+            time.sleep(1)
+            holder.process.child.send_signal(signal.SIGSTOP)
+            yield "beside a stopped holder", server.call_for(options.seconds, COMMANDS)
 
 
 def restart(options: argparse.Namespace) -> Rows:
