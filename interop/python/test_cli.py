@@ -1,34 +1,16 @@
 """`plerion admin` and `plerion client` against a cluster, checked with the stock client and the REST API."""
 
 import json
-import shlex
 import subprocess
 
 import pulsar
 import pytest
-
 from broker import eventually, rest
-from cluster import BINARY, Cluster
+from cli import Cli
+from cluster import Cluster
 from conftest import connected
 
 pytestmark = pytest.mark.beyond_pulsar(reason="it starts brokers of its own")
-
-
-class Cli:
-    def __init__(self, cluster):
-        self.prefixes = {"admin": ["--admin-url", cluster.members[1].web], "client": ["--url", cluster.url]}
-
-    def command(self, line):
-        tool, *arguments = shlex.split(line)
-        return [str(BINARY), tool, *self.prefixes.get(tool, []), *arguments]
-
-    def text(self, line, stdin="", code=0):
-        done = subprocess.run(self.command(line), input=stdin, capture_output=True, text=True, timeout=60, check=False)
-        assert done.returncode == code, f"{line}: {done.stderr}"
-        return done.stderr if code else done.stdout
-
-    def admin(self, line):
-        return json.loads(self.text(f"admin {line}") or "null")
 
 
 @pytest.fixture(scope="module")
@@ -40,7 +22,7 @@ def cluster(tmp_path_factory):
 
 @pytest.fixture
 def cli(cluster):
-    return Cli(cluster)
+    return Cli(cluster.members[1].web, cluster.url)
 
 
 @pytest.fixture

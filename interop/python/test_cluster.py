@@ -101,7 +101,7 @@ def test_settings_changed_at_one_broker_hold_at_all_and_after_a_restart(tmp_path
             with pytest.raises(pulsar.PulsarException):
                 client.create_producer(f"new-{number}")
         client.close()
-        for refused in ["clusterName/x", "loadManagerClassName/x", "defaultNumPartitions/0", "nothing/1"]:
+        for refused in ["clusterName/x", "loadBalancerLoadSheddingStrategy/x", "defaultNumPartitions/0", "nothing/1"]:
             assert one.ask("POST", f"brokers/configuration/{refused}").status_code == 412, refused
 
         cluster.stop()

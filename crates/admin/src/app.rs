@@ -18,8 +18,8 @@ use crate::redirect;
 use crate::refusal::Refusal;
 use crate::server::Options;
 use crate::{
-    address, authentication, broker_stats, brokers, clusters, lookup, metrics, namespaces, patience, resource_quotas,
-    schemas, status, tenants, topics,
+    address, authentication, broker_stats, brokers, clusters, console, forward, load_balancer, lookup, metrics,
+    namespaces, patience, resource_quotas, schemas, status, tenants, topics,
 };
 
 /// What requests are served from.
@@ -58,6 +58,7 @@ fn router(app: Arc<App>) -> Router {
         .nest("/tenants", tenants::routes())
         .nest("/namespaces", namespaces::routes())
         .nest("/brokers", brokers::routes())
+        .nest("/load-balancer", load_balancer::routes())
         .nest("/broker-stats", broker_stats::routes())
         .nest("/resource-quotas", resource_quotas::routes())
         .nest("/schemas", schemas::routes());
@@ -89,9 +90,12 @@ fn router(app: Arc<App>) -> Router {
         .fallback(|| async { Refusal::not_found("There is no such resource") })
         .method_not_allowed_fallback(|| async { Refusal::not_allowed("The resource has no such method") })
         .layer(middleware::from_fn_with_state(app.clone(), topics::scatter::to_partitions))
+        .layer(middleware::from_fn_with_state(app.clone(), forward::to_owner))
         .layer(middleware::from_fn_with_state(app.clone(), redirect::to_owner))
+        .layer(middleware::from_fn(console::reject_cross_site))
         .layer(middleware::from_fn(patience::answer_whole))
         .layer(middleware::from_fn_with_state(app.clone(), authentication::identify))
+        .merge(console::routes().layer(middleware::from_fn(patience::answer_whole)))
         .layer(middleware::from_fn(close_after_unframed_body))
         .with_state(app)
 }

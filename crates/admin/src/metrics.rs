@@ -15,6 +15,7 @@ use crate::refusal::Refusal;
 
 mod broker;
 mod exposition;
+mod load_balancer;
 mod topics;
 
 pub use exposition::{Exposition, labels};
@@ -34,6 +35,7 @@ pub(crate) fn routes() -> Router<Arc<App>> {
 async fn metrics(State(app): State<Arc<App>>) -> Result<Response, Refusal> {
     let mut text = Exposition::default();
     broker::write(&app.broker, &mut text).await?;
+    load_balancer::write(&app.broker, &mut text);
     app.options.sources.iter().for_each(|source| source.write(&mut text));
     let cluster = app.broker.settings().current().cluster.name.clone();
     let topics = topics::series(&cluster, app.options.copies, app.broker.all_topic_stats().await?);

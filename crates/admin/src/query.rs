@@ -14,6 +14,12 @@ impl Parameters {
         self.0.iter().rev().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
+    /// Parses the value called `name`, if there is one, as a non-negative integer.
+    pub(crate) fn count(&self, name: &str) -> Result<Option<usize>, Refusal> {
+        let count = self.get(name).map(str::parse).transpose();
+        count.map_err(|_| Refusal::malformed(format!("{name} must be a non-negative integer")))
+    }
+
     /// Whether `name` is true.
     pub(crate) fn flag(&self, name: &str) -> bool {
         self.get(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))

@@ -22,6 +22,7 @@ mod partitions;
 mod permissions;
 mod policies;
 mod position;
+mod preview;
 mod properties;
 pub(crate) mod scatter;
 mod stats;

@@ -2,6 +2,7 @@
 
 use axum::Json;
 use axum::http::{Method, StatusCode};
+use axum::response::{IntoResponse, Response};
 use plerion_auth::Role;
 use plerion_broker::{Handle, TopicKind};
 use plerion_resources::BundlesData;
@@ -203,7 +204,7 @@ fn absent_is_fine(failure: plerion_broker::Failure) -> Result<(), plerion_broker
 }
 
 /// The full names of the topics, partitions and all. Without a mode those that keep messages.
-pub(super) async fn topics(at: Permitted<Namespace>, query: Parameters) -> Result<Json<Vec<String>>, Refusal> {
+pub(super) async fn topics(at: Permitted<Namespace>, query: Parameters) -> Result<Response, Refusal> {
     let kind = match query.get("mode").map(str::to_ascii_uppercase).as_deref() {
         None | Some("" | "PERSISTENT") => TopicKind::Persistent,
         Some("NON_PERSISTENT") => TopicKind::NonPersistent,
@@ -216,5 +217,18 @@ pub(super) async fn topics(at: Permitted<Namespace>, query: Parameters) -> Resul
     if !at.broker.resources().namespaces().exists(&at.target.0).await? {
         return Err(Refusal::not_found(ABSENT));
     }
-    Ok(Json(at.broker.topics(&at.target.0, kind).await?))
+    page(at.broker.topics(&at.target.0, kind).await?, &query)
+}
+
+/// Applies `?search=`, `?offset=` and `?limit=` to full topic names, and counts the matches in a header.
+fn page(mut names: Vec<String>, query: &Parameters) -> Result<Response, Refusal> {
+    if let Some(search) = query.get("search").filter(|search| !search.is_empty()).map(str::to_lowercase) {
+        names.retain(|name| name.splitn(5, '/').last().is_some_and(|local| local.to_lowercase().contains(&search)));
+    }
+    let (offset, limit) = (query.count("offset")?, query.count("limit")?);
+    if offset.or(limit).is_some() {
+        names.sort_unstable();
+    }
+    let page: Vec<&String> = names.iter().skip(offset.unwrap_or(0)).take(limit.unwrap_or(usize::MAX)).collect();
+    Ok(([("x-total-count", names.len())], Json(page)).into_response())
 }

@@ -16,6 +16,7 @@ use serde_json::json;
 use super::position::MessageId;
 use super::{absent, partition_count};
 use crate::permitted::{Permitted, Topic};
+use crate::query::Parameters;
 use crate::refusal::Refusal;
 
 async fn require_single(broker: &Handle, name: &TopicName) -> Result<(), Refusal> {
@@ -46,14 +47,19 @@ pub(super) async fn entry(at: Permitted<Topic>) -> Result<Response, Refusal> {
 }
 
 /// The nth unacknowledged message of a subscription, counted from 1.
-pub(super) async fn peek(at: Permitted<Topic>) -> Result<Response, Refusal> {
+pub(super) async fn peek(at: Permitted<Topic>, query: Parameters) -> Result<Response, Refusal> {
     let nth: u64 = at.params.number("nth")?;
     if nth == 0 {
         return Err(Refusal::invalid("The message position must be at least 1"));
     }
     require_single(&at.broker, &at.target.0).await?;
     let (name, subscription) = (&at.target.0, at.params.get("subscription"));
-    shown(name, &at.broker.peek(name, subscription, nth).await?)
+    let peeked = at.broker.peek(name, subscription, nth).await?;
+    if query.get("format") != Some("json") {
+        return shown(name, &peeked);
+    }
+    let corrupt = || Refusal::invalid(format!("The entry at {} cannot be read", peeked.position));
+    Ok(Json(super::preview::of(&peeked).ok_or_else(corrupt)?).into_response())
 }
 
 /// An entry: its payload as its producer had it before it compressed it, and its metadata as headers. What is encrypted stays

@@ -6,6 +6,8 @@ mod authorization;
 mod brokers;
 mod client;
 mod clusters;
+mod console;
+mod dynamic_config;
 mod extensions;
 mod followed_policies;
 mod hostile;

@@ -1,0 +1,107 @@
+//! Load balancer metrics. The `pulsar_lb_*` series have Pulsar's labels, and are all typed as gauges like Pulsar's.
+
+use plerion_balance::view::{Breakdown, Metrics};
+use plerion_broker::Handle;
+use plerion_placement::BrokerId;
+
+use super::{Exposition, labels};
+
+pub(super) fn write(broker: &Handle, to: &mut Exposition) {
+    let manager = broker.load_manager();
+    let info = [("configured", &*manager.configured), ("effective", &manager.effective), ("policy", &manager.policy)];
+    to.family("plerion_lb_manager_info", "gauge", "The configured and the effective load manager.");
+    to.sample("plerion_lb_manager_info", &labels(&info), 1);
+
+    let Some(metrics) = broker.balancer().map(plerion_balance::Handle::metrics) else { return };
+    let (settings, id) = (broker.settings().current(), BrokerId::from(broker.broker_id()));
+    let group = |name| labels(&[("cluster", &settings.cluster.name), ("broker", id.host()), ("metric", name)]);
+    usage(&mut Group { to, labels: group("loadBalancing") }, &metrics);
+    if let Some(percents) = metrics.quota_percents {
+        let labels = labels(&[("cluster", &settings.cluster.name), ("broker", id.host())]);
+        quotas(&mut Group { to, labels }, percents);
+    }
+
+    let mut unloads = Group { to, labels: group("bundleUnloading") };
+    unloads.gauge(
+        "unload_broker_total",
+        "Brokers that shed load, summed over cycles.",
+        metrics.unloaded_brokers as f64,
+    );
+    unloads.gauge("unload_bundle_total", "Bundles moved by the load balancer.", metrics.unloaded_bundles as f64);
+    unloads.breakdown("unload_broker_breakdown_total", "Shedding decisions by result and reason.", &metrics.unloads);
+    let spread = metrics.cluster_usage.into_iter().flat_map(|(mean, deviation)| [("avg", mean), ("std", deviation)]);
+    let spread = spread.map(|(stat, value)| (labels(&[("feature", "max_ema"), ("stat", stat)]), value));
+    unloads.family("resource_usage_stats", "Mean and standard deviation of the brokers' usage.", spread);
+
+    let mut splits = Group { to, labels: group("bundlesSplit") };
+    splits.gauge("bundles_split_total", "Bundles split by the load balancer.", metrics.split_bundles as f64);
+    splits.breakdown("bundles_split_breakdown_total", "Splits by result and reason.", &metrics.splits);
+
+    let mut assignments = Group { to, labels: group("assign") };
+    assignments.breakdown("assign_broker_breakdown_total", "Bundle assignments by result.", &metrics.assignments);
+
+    for (name, help, value) in [
+        ("report_bytes", "Bytes of load reports written to the metadata store or topics.", metrics.report_bytes),
+        ("sample_bytes", "Bytes of load samples sent to the leader.", metrics.sample_bytes),
+        ("rejected_reports", "Malformed load reports and samples that were dropped.", metrics.rejected_reports),
+        ("rejected_orders", "Orders of deposed leaders that were rejected.", metrics.rejected_orders),
+    ] {
+        to.counter(&format!("plerion_lb_{name}_total"), help, value);
+    }
+}
+
+fn usage(group: &mut Group<'_>, metrics: &Metrics) {
+    let usage = &metrics.usage;
+    for (name, resource) in [
+        ("cpu_usage", usage.cpu),
+        ("memory_usage", usage.memory),
+        ("directMemory_usage", usage.direct_memory),
+        ("bandwidth_in_usage", usage.bandwidth_in),
+        ("bandwidth_out_usage", usage.bandwidth_out),
+    ] {
+        group.gauge(name, "Usage in percent of the limit.", resource.percent().into());
+    }
+    let features = [("max", f64::from(usage.max_percent()) / 100.0), ("max_ema", metrics.usage_ema)];
+    let samples = features.map(|(feature, ratio)| (labels(&[("feature", feature)]), ratio));
+    group.family("resource_usage", "Usage of the most used resource, 1 being 100 %.", samples);
+}
+
+fn quotas(group: &mut Group<'_>, percents: [f64; 5]) {
+    group.gauge(
+        "load_rank",
+        "Percent of the scarcest resource that is taken.",
+        percents.into_iter().fold(0.0, f64::max),
+    );
+    let [cpu, memory, _, inbound, outbound] = percents;
+    for (name, percent) in [("cpu", cpu), ("memory", memory), ("bandwidth_in", inbound), ("bandwidth_out", outbound)] {
+        group.gauge(&format!("quota_pct_{name}"), "Percent that is used or reserved by quotas.", percent);
+    }
+}
+
+/// Writes `pulsar_lb_*` series that share labels.
+struct Group<'a> {
+    to: &'a mut Exposition,
+    labels: String,
+}
+
+impl Group<'_> {
+    fn gauge(&mut self, name: &str, help: &str, value: f64) {
+        self.family(name, help, [(String::new(), value)]);
+    }
+
+    fn breakdown(&mut self, name: &str, help: &str, counts: &[Breakdown]) {
+        let sample = |&Breakdown { result, reason, count }: &Breakdown| match reason {
+            "" => (labels(&[("result", result)]), count as f64),
+            _ => (labels(&[("reason", reason), ("result", result)]), count as f64),
+        };
+        self.family(name, help, counts.iter().map(sample));
+    }
+
+    fn family(&mut self, name: &str, help: &str, samples: impl IntoIterator<Item = (String, f64)>) {
+        let name = format!("pulsar_lb_{name}");
+        self.to.family(&name, "gauge", help);
+        for (extra, value) in samples {
+            self.to.sample(&name, format!("{},{extra}", self.labels).trim_end_matches(','), value);
+        }
+    }
+}
