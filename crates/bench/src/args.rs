@@ -43,8 +43,8 @@ impl Args {
 /// Whom to load, and how to tell of it.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Target {
-    /// Host and port of a broker.
-    #[arg(default_value = "127.0.0.1:6650")]
+    /// A broker, as HOST:PORT or pulsar://HOST:PORT.
+    #[arg(default_value = "127.0.0.1:6650", value_parser = host_and_port)]
     pub address: String,
 
     /// Topic name; with several topics, the prefix of their numbered names.
@@ -54,6 +54,11 @@ pub struct Target {
     /// Print the results as one JSON object.
     #[arg(long)]
     pub json: bool,
+}
+
+fn host_and_port(address: &str) -> Result<String, &'static str> {
+    let address = address.strip_prefix("pulsar://").unwrap_or(address).trim_end_matches('/');
+    if address.contains("://") { Err("only the pulsar:// scheme is supported") } else { Ok(address.to_owned()) }
 }
 
 /// What is published.
