@@ -7,6 +7,7 @@
 mod authenticator;
 mod authorization;
 mod certificate;
+pub mod issue;
 mod key;
 mod login;
 mod operation;

@@ -20,6 +20,7 @@ use clap::{Args, Subcommand};
 use plerion_config::Settings;
 use plerion_ledger::LedgerId;
 
+pub(crate) use self::topics::transfer;
 use crate::failure::Failure;
 use crate::output::{Format, Output};
 use crate::rest::{Client, RestOptions};

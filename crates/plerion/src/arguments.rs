@@ -39,6 +39,9 @@ pub(crate) enum Verb {
     Client(ClientArguments),
     /// Print the brokers' load reports as they change.
     Monitor(MonitorArguments),
+    /// Create keys and tokens for token authentication.
+    #[command(subcommand)]
+    Tokens(crate::tokens::Tokens),
     /// Print the configuration reference.
     Config(Config),
     /// Inspect the data directory of a stopped broker.
@@ -170,9 +173,9 @@ pub(crate) enum LogFormat {
 }
 
 impl Arguments {
-    /// The arguments of this process; ends it with help or an error message where they ask for it.
-    pub(crate) fn parse() -> Self {
-        Self::parse_from(spell_out(std::env::args_os()))
+    /// Parses a command line, or exits with the help or an error message.
+    pub(crate) fn parse(arguments: Vec<OsString>) -> Self {
+        Self::parse_from(spell_out(arguments))
     }
 }
 
@@ -183,6 +186,7 @@ fn spell_out(arguments: impl IntoIterator<Item = OsString>) -> impl Iterator<Ite
         Some("standalone") => &[("-nfw", "--no-functions-worker"), ("-nss", "--no-stream-storage")],
         Some("initialize-cluster-metadata") => &crate::initialize::SPELLINGS,
         Some("admin") => &crate::admin::SPELLINGS,
+        Some("tokens") => &crate::tokens::SPELLINGS,
         _ => &[],
     };
     arguments.into_iter().map(move |argument| {

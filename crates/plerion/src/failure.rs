@@ -134,6 +134,9 @@ pub(crate) enum Failure {
     /// `plerion client` failed.
     #[error(transparent)]
     Client(#[from] crate::client::Error),
+    /// `plerion tokens` was given an unusable key.
+    #[error(transparent)]
+    Token(plerion_auth::SetupError),
     /// A demonstration failed.
     #[error("demo failed: {0}")]
     Demo(#[from] Box<dyn std::error::Error + Send + Sync>),
@@ -183,6 +186,7 @@ impl Failure {
             | Self::Configuration(_)
             | Self::NoSuchKey(_)
             | Self::Simulate(_)
+            | Self::Token(_)
             | Self::LogFilter { .. }
             | Self::StoreUrl(_)
             | Self::NoMetadataStore

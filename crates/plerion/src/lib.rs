@@ -1,7 +1,7 @@
 //! The `plerion` command line as a library, for building a broker with custom load-balancing policies.
 //!
 //! Add the policies to a [`Registry`] and pass it to [`main`]. The resulting program has every command and setting of
-//! `plerion`, and its settings can name the added policies.
+//! `plerion`, and its settings can name the added policies. `examples/custom-policies.rs` is such a program.
 
 mod admin;
 mod arguments;
@@ -27,8 +27,10 @@ mod simulate;
 mod standalone;
 mod storage;
 mod stores;
+mod tokens;
 mod values;
 
+use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -47,7 +49,13 @@ pub use plerion_placement::{self as placement, Registry};
 /// Installs the global logger and signal handlers, so call it once, from the program's `main`.
 #[must_use]
 pub fn main(policies: Registry) -> ExitCode {
-    match run(Arguments::parse(), Arc::new(policies)) {
+    main_with_arguments(policies, std::env::args_os())
+}
+
+/// Like [`main`], for a program that builds the command line itself. The first argument is the program's name.
+#[must_use]
+pub fn main_with_arguments(policies: Registry, arguments: impl IntoIterator<Item = impl Into<OsString>>) -> ExitCode {
+    match run(Arguments::parse(arguments.into_iter().map(Into::into).collect()), Arc::new(policies)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             let _ = writeln!(std::io::stderr(), "plerion: {failure}");
@@ -74,6 +82,7 @@ fn run(arguments: Arguments, policies: Arc<Registry>) -> Result<(), Failure> {
         Verb::InitializeClusterMetadata(what) => print(initialize::run(&what)?.as_bytes()),
         Verb::Admin(what) => print(&admin::run(&what)?),
         Verb::Client(arguments) => client::run(&arguments),
+        Verb::Tokens(command) => print(&tokens::run(&command)?),
         Verb::Monitor(arguments) => monitor::run(&arguments),
         Verb::Config(options) => print(configuration::reference(&options)?.as_bytes()),
         Verb::Storage(what) => storage::run(&what),

@@ -3,6 +3,7 @@
 mod broker;
 mod bus;
 mod config;
+mod custom_policies;
 mod process;
 mod silence;
 mod standalone;
