@@ -130,11 +130,15 @@ pub(crate) struct Config {
     pub(crate) key: Option<String>,
 
     /// Print a configuration file with every key documented and commented out.
-    #[arg(long, conflicts_with = "key")]
+    #[arg(long, group = "mode", conflicts_with = "key")]
     pub(crate) file: bool,
 
-    /// Generate the file for `plerion broker` instead of `plerion standalone`.
-    #[arg(long, requires = "file")]
+    /// List which keys of a configuration file are applied, ignored and unsupported; exit with 2 if it is rejected.
+    #[arg(long, value_name = "FILE", group = "mode", conflicts_with = "key")]
+    pub(crate) check: Option<PathBuf>,
+
+    /// Generate or check the file for `plerion broker` instead of `plerion standalone`.
+    #[arg(long, requires = "mode")]
     pub(crate) broker: bool,
 }
 

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::Path;
 
-use plerion_config::{Problem, Settings, Sources, Warning, find, reference, reference::Program};
+use plerion_config::{Effect, Finding, Problem, Settings, Sources, properties, reference, reference::Program};
 
 use crate::arguments::Config;
 use crate::failure::Failure;
@@ -24,14 +24,21 @@ pub(crate) fn load(
     given: &Given<'_>,
     environment: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<Settings, Failure> {
-    let mut sources = Sources::new();
-    if let Some(path) = given.config {
-        let text =
-            fs::read_to_string(path).map_err(|cause| Failure::ConfigurationFile { path: path.to_owned(), cause })?;
-        sources = sources.file(&path.display().to_string(), &text).map_err(invalid)?;
-    }
-    let texts = |(name, value): (OsString, OsString)| Some((name.into_string().ok()?, value.into_string().ok()?));
-    sources = sources.environment(environment.into_iter().filter_map(texts));
+    resolve(collect(given, environment)?)
+}
+
+/// Like [`load`], for a member of a cluster.
+pub(crate) fn load_clustered(
+    given: &Given<'_>,
+    environment: impl IntoIterator<Item = (OsString, OsString)>,
+) -> Result<Settings, Failure> {
+    resolve(collect(given, environment)?.clustered())
+}
+
+fn collect(given: &Given<'_>, environment: impl IntoIterator<Item = (OsString, OsString)>) -> Result<Sources, Failure> {
+    let text = |raw: OsString| raw.to_string_lossy().into_owned();
+    let variables = environment.into_iter().map(|(name, value)| (text(name), text(value)));
+    let mut sources = given.config.map(read_file).transpose()?.unwrap_or_default().environment(variables);
     for text in given.set {
         sources = sources.argument(text).map_err(invalid)?;
     }
@@ -40,40 +47,53 @@ pub(crate) fn load(
             sources = sources.set(key, value);
         }
     }
-    let (settings, warnings) = sources.resolve()?;
-    for warning in without_effect(&warnings) {
-        tracing::warn!("{warning}");
+    Ok(sources)
+}
+
+fn read_file(path: &Path) -> Result<Sources, Failure> {
+    let bytes = fs::read(path).map_err(|cause| Failure::ConfigurationFile { path: path.to_owned(), cause })?;
+    Sources::new().file(&path.display().to_string(), &properties::decode(&bytes)).map_err(invalid)
+}
+
+fn resolve(sources: Sources) -> Result<Settings, Failure> {
+    let report = sources.check();
+    for finding in report.findings.iter().filter(|finding| finding.is_warning()) {
+        tracing::warn!(event = "setting_ignored", "{finding}");
     }
-    Ok(settings)
+    Ok(report.settings?)
 }
 
 fn invalid(problem: Problem) -> Failure {
     Failure::Configuration(problem.into())
 }
 
-/// At most a few lines, however many of Pulsar's keys a file sets.
-fn without_effect(warnings: &[Warning]) -> Vec<String> {
-    const LISTED: usize = 5;
-    let mut lines: Vec<String> = warnings.iter().take(LISTED).map(Warning::to_string).collect();
-    if let Some(more) = warnings.get(LISTED..).filter(|more| !more.is_empty()) {
-        let names = |Warning::NoEffect { key, .. }: &Warning| key.clone();
-        let names: Vec<String> = more.iter().map(names).collect();
-        lines.push(format!("{} more keys are accepted, but have no effect: {}", more.len(), names.join(", ")));
-    }
-    lines
+/// Runs `plerion config`.
+pub(crate) fn run(options: &Config) -> Result<(), Failure> {
+    let text = match (&options.check, &options.key) {
+        (Some(path), _) => return check(path, options.broker),
+        (None, Some(name)) => reference::explain(name).map_err(Failure::NoSuchKey)?,
+        _ if options.file => reference::file(if options.broker { Program::Broker } else { Program::Standalone }),
+        _ => reference::all(),
+    };
+    crate::print(text.as_bytes())
 }
 
-/// What `plerion config` prints.
-pub(crate) fn reference(options: &Config) -> Result<String, Failure> {
-    match &options.key {
-        None if options.file => Ok(reference::file(if options.broker { Program::Broker } else { Program::Standalone })),
-        None => Ok(reference::all()),
-        Some(name) => match find(name) {
-            Some(key) => Ok(reference::entry(key)),
-            None => Sources::new().set(name, "").resolve().map_or_else(
-                |problems| Err(Failure::NoSuchKey(problems.0.into_iter().next().expect("there is a problem"))),
-                |_| Ok(format!("{name} is a key of Pulsar's that is accepted, but has no effect\n")),
-            ),
-        },
+/// Prints the effect of every key in a file, and fails if a broker would reject the file.
+fn check(path: &Path, is_clustered: bool) -> Result<(), Failure> {
+    let sources = read_file(path)?;
+    let report = if is_clustered { sources.clustered() } else { sources }.check();
+    let findings = |select: fn(&Finding) -> bool| -> Vec<String> {
+        report.findings.iter().filter(|finding| select(finding)).map(Finding::to_string).collect()
+    };
+    let problems = report.settings.as_ref().err().map(|problems| problems.0.iter().map(Problem::to_string).collect());
+    for (title, lines) in [
+        ("Applied", findings(|finding| finding.effect == Effect::Applied)),
+        ("Ignored, at Pulsar's default", findings(|finding| finding.effect == Effect::PulsarDefault)),
+        ("Ignored", findings(Finding::is_warning)),
+        ("Unsupported or invalid", problems.unwrap_or_default()),
+    ] {
+        let list: String = lines.iter().flat_map(|line| ["  ", line, "\n"]).collect();
+        crate::print(format!("{title}: {}\n{list}", lines.len()).as_bytes())?;
     }
+    report.settings.map(drop).map_err(|_| invalid(Problem::Conflict(format!("{} would stop startup", path.display()))))
 }

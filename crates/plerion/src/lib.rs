@@ -77,14 +77,14 @@ fn run(arguments: Arguments, policies: Arc<Registry>) -> Result<(), Failure> {
             logging::start(options.log_format)?;
             let named = [("advertisedAddress", &options.advertised_address)];
             let given = Given { config: options.config.as_deref(), set: &options.set, named: &named };
-            broker::run(configuration::load(&given, std::env::vars_os())?, policies)
+            broker::run(configuration::load_clustered(&given, std::env::vars_os())?, policies)
         }
         Verb::InitializeClusterMetadata(what) => print(initialize::run(&what)?.as_bytes()),
         Verb::Admin(what) => print(&admin::run(&what)?),
         Verb::Client(arguments) => client::run(&arguments),
         Verb::Tokens(command) => print(&tokens::run(&command)?),
         Verb::Monitor(arguments) => monitor::run(&arguments),
-        Verb::Config(options) => print(configuration::reference(&options)?.as_bytes()),
+        Verb::Config(options) => configuration::run(&options),
         Verb::Storage(what) => storage::run(&what),
         Verb::Bench(what) => bench::run(&what),
         Verb::Simulate(what) => print(simulate::run(&what, &policies)?.as_bytes()),

@@ -26,3 +26,22 @@ fn a_key_without_effect_or_unknown_is_told_apart() {
     assert_eq!(code, 2);
     assert!(error.contains("did you mean maxMessageSize"), "{error}");
 }
+
+#[test]
+fn check_lists_applied_ignored_and_unsupported_keys() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let check = |text: &str| {
+        std::fs::write(&file, text).expect("written");
+        let path = file.path().to_str().expect("UTF-8");
+        let (code, listing, _) = finish(plerion(&["config", "--check", path]));
+        (code, listing.replace(&format!("{path}, "), ""))
+    };
+    let expected = "Applied: 1\n  line 1: tokenSecretKey=********\n\
+                    Ignored, at Pulsar's default: 1\n  line 2: enableBusyWait=false\n\
+                    Ignored: 1\n  line 3: ignoring unknown key plugin\n\
+                    Unsupported or invalid: 0\n";
+    assert_eq!(check("tokenSecretKey=c2VjcmV0\nenableBusyWait=false\nplugin=1"), (0, expected.to_owned()));
+    let (code, listing) = check("authorizationProvider=com.example.DenyAll");
+    assert_eq!(code, 2);
+    assert!(listing.contains("Unsupported or invalid: 1\n  line 1: authorizationProvider"), "{listing}");
+}
