@@ -280,6 +280,17 @@ def test_a_cordoned_broker_gets_no_more_bundles(cluster, space):
     assert other.ask("PUT", "brokers/standalone/nobody:1/cordon").status_code == 404
 
 
+def test_a_move_is_logged_with_source_destination_and_duration(cluster):
+    space, admin = f"public/logged-{next(NEXT)}", cluster.members[0]
+    admin.put(f"namespaces/{space}", {"bundles": {"numBundles": 1}})
+    admin.put(f"persistent/{space}/one")
+    source, destination = cluster.owner(f"persistent://{space}/one")
+    bundle = f"{space}/0x00000000_0xffffffff"
+    admin.put(f"namespaces/{bundle}/unload", destinationBroker=destination.id)
+    line = f'"bundle_handed_over" bundle={bundle} from={source.id} to={destination.id} duration_ms='
+    eventually(lambda: line in (cluster.directory / "log").read_text())
+
+
 def test_a_move_is_listed_and_can_be_cancelled(cluster, client):
     space, one = f"public/moving-{next(NEXT)}", cluster.members[0]
     one.put(f"namespaces/{space}", {"bundles": {"numBundles": 1}})
