@@ -67,7 +67,7 @@ fn router(app: Arc<App>) -> Router {
     });
     let mut router = Router::new().nest("/admin/v2", admin.merge(topics));
     for (path, what) in [
-        ("/admin/v2/bookies", "Administration of bookies"),
+        ("/admin/v2/bookies", "Bookie administration"),
         ("/admin/v2/functions", "Pulsar Functions"),
         ("/admin/v2/worker", "Pulsar Functions"),
         ("/admin/v2/worker-stats", "Pulsar Functions"),
@@ -77,7 +77,7 @@ fn router(app: Arc<App>) -> Router {
         ("/admin/v3/source", "Pulsar IO"),
         ("/admin/v3/sink", "Pulsar IO"),
         ("/admin/v3/packages", "Package management"),
-        ("/admin/v3/transactions", "The administration of transactions"),
+        ("/admin/v3/transactions", "Transaction administration"),
     ] {
         let absent = any(move || async move { Refusal::unsupported(what) });
         router = router.route(path, absent.clone()).route(&format!("{path}/{{*rest}}"), absent);
@@ -87,8 +87,8 @@ fn router(app: Arc<App>) -> Router {
         .merge(metrics::routes())
         .merge(extensions::routes(&app))
         .merge(status::routes())
-        .fallback(|| async { Refusal::not_found("There is no such resource") })
-        .method_not_allowed_fallback(|| async { Refusal::not_allowed("The resource has no such method") })
+        .fallback(|| async { Refusal::not_found("Resource not found") })
+        .method_not_allowed_fallback(|| async { Refusal::not_allowed("Method not allowed") })
         .layer(middleware::from_fn_with_state(app.clone(), topics::scatter::to_partitions))
         .layer(middleware::from_fn_with_state(app.clone(), forward::to_owner))
         .layer(middleware::from_fn_with_state(app.clone(), redirect::to_owner))

@@ -76,7 +76,7 @@ pub enum Role {
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// A port cannot be opened.
-    #[error("cannot listen on {address}: {cause}")]
+    #[error("failed to listen on {address}: {cause}")]
     Listen {
         /// The address asked for.
         address: String,
@@ -84,7 +84,7 @@ pub enum StartError {
         cause: io::Error,
     },
     /// The system refuses a thread.
-    #[error("cannot start a thread: {0}")]
+    #[error("failed to start a thread: {0}")]
     Thread(io::Error),
     /// The metadata store does not answer.
     #[error(transparent)]
@@ -97,23 +97,18 @@ pub enum StartError {
     Security(#[from] plerion_auth::SetupError),
     /// The brokers of the cluster keep the table of service units elsewhere.
     #[error(
-        "the cluster's table of service units is not where {0} has it: set loadManagerServiceUnitStateTableViewClassName as the \
-         other brokers do, or have the table copied first (loadBalancerServiceUnitTableViewSyncer)"
+        "the cluster does not keep its service unit table in {0}: set loadManagerServiceUnitStateTableViewClassName \
+         as on the other brokers, or migrate the table first with loadBalancerServiceUnitTableViewSyncer"
     )]
     Table(&'static str),
     /// Other brokers would not find this one.
-    #[error(
-        "one of several brokers needs brokerServicePort: the others reach it there, or with brokerClientTlsEnabled=true at \
-         brokerServicePortTls"
-    )]
+    #[error("a clustered broker requires brokerServicePort, or brokerServicePortTls with brokerClientTlsEnabled=true")]
     Unreachable,
     /// The same, where they reach each other with TLS.
-    #[error(
-        "one of several brokers needs brokerServicePortTls with brokerClientTlsEnabled=true: the others reach it there"
-    )]
+    #[error("a clustered broker with brokerClientTlsEnabled=true requires brokerServicePortTls")]
     UnreachableWithTls,
     /// The system has no random numbers.
-    #[error("cannot make what the cluster is known by: {0}")]
+    #[error("failed to generate cluster ID or secret: {0}")]
     Random(io::Error),
 }
 
@@ -329,7 +324,7 @@ fn listen(host: &str, port: u16) -> io::Result<TcpListener> {
 fn run_shard(id: u16, core: Arc<Core>, store: &StoreFactory, inbox: Inbox) {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return tracing::error!(%error, "a shard cannot start"),
+        Err(error) => return tracing::error!(%error, "failed to start shard runtime"),
     };
     let local = LocalSet::new();
     local.block_on(&runtime, async move {
@@ -346,7 +341,7 @@ async fn accept(core: Arc<Core>, listener: tokio::net::TcpListener, is_tls: bool
             Ok((stream, _)) => stream,
             Err(error) => {
                 // Out of file handles, most likely: some connection will end.
-                tracing::warn!(%error, "connection not accepted");
+                tracing::warn!(%error, "failed to accept connection");
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 continue;
             }
@@ -380,6 +375,6 @@ fn hand_over(core: &Core, shard: usize, stream: tokio::net::TcpStream, is_tls: b
         Ok(stream) => {
             tokio::task::spawn_local(Connection::serve(shard.clone(), stream, tls));
         }
-        Err(error) => tracing::warn!(%error, "connection not served"),
+        Err(error) => tracing::warn!(%error, "failed to register connection"),
     });
 }

@@ -21,7 +21,7 @@ Exit codes:
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
     /// The configuration file cannot be read.
-    #[error("cannot read the configuration file {}: {cause}", path.display())]
+    #[error("failed to read the configuration file {}: {cause}", path.display())]
     ConfigurationFile { path: PathBuf, cause: std::io::Error },
     /// The configuration is not valid.
     #[error("the configuration is not valid\n{0}")]
@@ -30,7 +30,7 @@ pub(crate) enum Failure {
     #[error("{0}")]
     NoSuchKey(Problem),
     /// The filter of log messages is not valid.
-    #[error("PLERION_LOG = `{filter}` is not valid: {cause}; write a level such as info, or TARGET=LEVEL,…")]
+    #[error("PLERION_LOG = `{filter}` is not valid: {cause}")]
     LogFilter { filter: String, cause: String },
     /// The data directory cannot be used.
     #[error(transparent)]
@@ -64,12 +64,12 @@ pub(crate) enum Failure {
     MetadataNotShared(StoreUrl),
     /// A standalone broker is to have its metadata elsewhere.
     #[error(
-        "metadataStoreUrl = `{0}`: `plerion standalone` keeps metadata in its data directory; use `plerion broker` for \
-         a metadata store that is shared"
+        "metadataStoreUrl = `{0}`: `plerion standalone` keeps metadata in its data directory; use `plerion broker` \
+         for a shared metadata store"
     )]
     MetadataNotOwn(String),
     /// Configuration is to be kept apart from the metadata.
-    #[error("the configuration metadata store {0} is not the metadata store: both must be the same")]
+    #[error("a separate configuration metadata store ({0}) is not supported: it must equal the metadata store")]
     ConfigurationStore(StoreUrl),
     /// A cluster's broker is to keep ledgers for itself.
     #[error("ledgerStore=embedded cannot be shared between brokers: use bookkeeper, or run `plerion standalone`")]
@@ -108,7 +108,7 @@ pub(crate) enum Failure {
     #[error("no metadata record at {0}")]
     NoRow(String),
     /// A name is no topic's.
-    #[error("`{topic}` is no topic: {why}")]
+    #[error("invalid topic name `{topic}`: {why}")]
     Topic { topic: String, why: plerion_resources::names::InvalidName },
     /// A broker's REST interface does not answer.
     #[error("{url}: {why}")]
@@ -117,7 +117,7 @@ pub(crate) enum Failure {
     #[error(transparent)]
     Broker(#[from] plerion_broker::StartError),
     /// The REST interface cannot be served.
-    #[error("cannot serve HTTP on {address}: {cause}")]
+    #[error("failed to serve HTTP on {address}: {cause}")]
     Http { address: String, cause: std::io::Error },
     /// Settings that were changed while the broker ran cannot be restored.
     #[error(transparent)]
@@ -147,7 +147,7 @@ pub(crate) enum Failure {
     #[error("found {0} corrupt ranges")]
     Damaged(usize),
     /// The standard output cannot be written to.
-    #[error("cannot write to the standard output: {0}")]
+    #[error("failed to write to standard output: {0}")]
     Output(std::io::Error),
     /// The operating system refused something the process needs.
     #[error("failed to {what}: {cause}")]

@@ -58,7 +58,7 @@ pub(super) async fn peek(at: Permitted<Topic>, query: Parameters) -> Result<Resp
     if query.get("format") != Some("json") {
         return shown(name, &peeked);
     }
-    let corrupt = || Refusal::invalid(format!("The entry at {} cannot be read", peeked.position));
+    let corrupt = || Refusal::invalid(format!("Failed to parse the entry at {}", peeked.position));
     Ok(Json(super::preview::of(&peeked).ok_or_else(corrupt)?).into_response())
 }
 

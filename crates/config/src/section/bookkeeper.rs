@@ -11,8 +11,8 @@ declare! {
     /// Ledgers on the bookies of a cluster.
     pub struct BookKeeper, "Ledgers on BookKeeper";
 
-    /// Where ledgers are: in the data directory (embedded) or on bookies (bookkeeper). Nothing: embedded for `plerion
-    /// standalone`, bookkeeper for `plerion broker`, whose topics must outlive it.
+    /// Where ledgers are stored: in the data directory (embedded) or on bookies (bookkeeper). Empty means embedded for
+    /// `plerion standalone` and bookkeeper for `plerion broker`.
     "ledgerStore" => ledger_store: Option<LedgerStore> as OrEmpty<LedgerStore> = "";
 
     /// The metadata of the bookies, such as zk+hierarchical://HOST:2181;HOST:2181/ledgers or
@@ -26,65 +26,65 @@ declare! {
     /// assumed to accept maxMessageSize plus 10 KiB, as in Pulsar's bookkeeper.conf.
     "nettyMaxFrameSizeBytes" => bookie_frame_limit: Option<u64> as OrEmpty<Bytes>[1_048_576..=2_147_483_647] = "";
 
-    /// Bookies that the entries of a new ledger are spread over.
+    /// Number of bookies that a new ledger is striped across.
     "managedLedgerDefaultEnsembleSize" => ensemble_size: u32 as Count[1..=64] = "2";
 
-    /// Bookies that each entry of a new ledger is sent to; at most the size of the ensemble.
+    /// Number of bookies that each entry is written to; at most the ensemble size.
     "managedLedgerDefaultWriteQuorum" => write_quorum: u32 as Count[1..=64] = "2";
 
-    /// Bookies that must have an entry of a new ledger before it is acknowledged; at most the write quorum.
+    /// Number of bookies that must confirm an entry before it is acknowledged; at most the write quorum.
     "managedLedgerDefaultAckQuorum" => ack_quorum: u32 as Count[1..=64] = "2";
 
-    /// How entries of new ledgers are protected against damage.
+    /// Checksum type for the entries of new ledgers.
     "managedLedgerDigestType" => digest: Digest as Digest = "CRC32C";
 
-    /// The password of the ledgers. It is kept in clear text with each ledger's metadata.
+    /// Password of ledgers. BookKeeper stores it in clear text in each ledger's metadata.
     "managedLedgerPassword" => password: Option<String> as OrEmpty<Text> = "";
 
-    /// Whether bookies are talked to over TLS, and not otherwise.
+    /// Whether connections to bookies require TLS.
     "bookkeeperTLSClientAuthentication" => tls: bool as Switch = "false";
 
-    /// The authorities that certify bookies, in PEM. A bookie's certificate must name its host.
+    /// PEM file with the CA certificates that verify bookies. A bookie's certificate must match its host name.
     "bookkeeperTLSTrustCertsFilePath" => tls_trusted: Option<String> as OrEmpty<Text> = "";
 
-    /// The certificate to show to bookies that ask for one, in PEM.
+    /// PEM file with the client certificate presented to bookies.
     "bookkeeperTLSCertificateFilePath" => tls_certificate: Option<String> as OrEmpty<Text> = "";
 
-    /// The private key of that certificate, in PEM.
+    /// PEM file with the private key of bookkeeperTLSCertificateFilePath.
     "bookkeeperTLSKeyFilePath" => tls_key: Option<String> as OrEmpty<Text> = "";
 
-    /// The form of the trusted certificates.
+    /// Format of the trusted certificates for bookies.
     "bookkeeperTLSTrustCertTypes" => tls_trusted_form: CertificateForm as CertificateForm = "PEM";
 
-    /// The form of certificate and key.
+    /// Format of the client certificate and key for bookies.
     "bookkeeperTLSKeyFileType" => tls_key_form: CertificateForm as CertificateForm = "PEM";
 
-    /// How to say to bookies who the broker is. Nothing: not at all, unless by a certificate.
+    /// Plugin for authenticating to bookies. Empty means no authentication other than a TLS client certificate.
     "bookkeeperClientAuthenticationPlugin" => authentication: Option<BookieAuthentication> as OrEmpty<BookieAuthentication> = "";
 
-    /// The name of the parameter for that, sasl.jaas.config.
+    /// Name of the authentication plugin's parameter; must be sasl.jaas.config.
     "bookkeeperClientAuthenticationParametersName" => authentication_parameter: Option<String> as OrEmpty<Text> = "";
 
-    /// Its value, org.apache.zookeeper.server.auth.DigestLoginModule required username="NAME" password="PASSWORD"; with
-    /// the name and password that bookies know.
+    /// Credentials for bookies: `org.apache.zookeeper.server.auth.DigestLoginModule required username="NAME"
+    /// password="PASSWORD";`.
     "bookkeeperClientAuthenticationParameters" => authentication_value: Option<String> as OrEmpty<Text> = "";
 
-    /// How long to wait for a bookie's answer before another bookie takes its place.
+    /// Timeout for bookie requests, after which the bookie is replaced.
     "bookkeeperClientTimeoutInSeconds" => timeout: Duration as Seconds[1..=86_400] = "30";
 
-    /// How long to wait for an entry before another replica is asked for it as well; 0 asks only after a failure.
+    /// Delay before a read is also sent to another replica; 0 disables speculative reads.
     "bookkeeperClientSpeculativeReadTimeoutInMillis" => speculative_read: Option<Duration> as OrNone<Millis> = "2000";
 
-    /// Whether bookies that fail again and again get no new ledgers for a while.
+    /// Whether repeatedly failing bookies are quarantined, and so receive no new ledgers.
     "bookkeeperClientHealthCheckEnabled" => health_check: bool as Switch = "true";
 
-    /// The time over which a bookie's failures are counted.
+    /// Interval over which a bookie's failures are counted.
     "bookkeeperClientHealthCheckIntervalSeconds" => health_check_interval: Duration as Seconds[1..=86_400] = "60";
 
-    /// Failures of a bookie within that time from which on it is avoided.
+    /// Number of failures per interval that quarantines a bookie.
     "bookkeeperClientHealthCheckErrorThresholdPerInterval" => health_check_failures: u32 as Count[1..=1_000_000] = "5";
 
-    /// How long such a bookie is avoided.
+    /// Duration of a bookie's quarantine.
     "bookkeeperClientHealthCheckQuarantineTimeInSeconds" => quarantine: Duration as Seconds[1..=864_000] = "1800";
 }
 
@@ -112,15 +112,14 @@ impl BookKeeper {
         ];
         for [(larger, most), (smaller, size)] in sizes.array_windows() {
             if size > most {
-                conflicts
-                    .push(format!("{smaller} = {size} is greater than {larger} = {most}: it must be less or equal"));
+                conflicts.push(format!("{smaller} = {size} is greater than {larger} = {most}; it must not exceed it"));
             }
         }
         if self.tls && self.tls_trusted.is_none() {
-            conflicts.push("bookkeeperTLSClientAuthentication needs bookkeeperTLSTrustCertsFilePath".to_owned());
+            conflicts.push("bookkeeperTLSClientAuthentication requires bookkeeperTLSTrustCertsFilePath".to_owned());
         }
         if self.tls_certificate.is_some() != self.tls_key.is_some() {
-            let why = "bookkeeperTLSCertificateFilePath and bookkeeperTLSKeyFilePath need each other";
+            let why = "bookkeeperTLSCertificateFilePath and bookkeeperTLSKeyFilePath must be set together";
             conflicts.push(why.to_owned());
         }
         if self.authentication.is_some() && self.login().is_none() {

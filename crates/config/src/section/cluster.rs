@@ -10,11 +10,11 @@ declare! {
     /// The cluster, its metadata and its tenants.
     pub struct Cluster, "Cluster and tenants";
 
-    /// The cluster's name, which namespaces list under their replication clusters.
+    /// Name of the cluster.
     "clusterName" => name: String as Name = "standalone";
 
-    /// Where metadata is kept. Nothing and `embedded:` are the store within the data directory, which serves `plerion
-    /// standalone` only; brokers of a cluster share one on ZooKeeper or etcd.
+    /// URL of the metadata store. Clustered brokers share one on ZooKeeper or etcd. Empty or `embedded:` selects the
+    /// store in the data directory, for `plerion standalone` only.
     "metadataStoreUrl" => metadata_store: Option<String> as MetadataUrl = "";
 
     /// A file with TLS and login settings for the metadata store; certificates are PEM. ZooKeeper: zookeeper.client.secure,
@@ -22,22 +22,21 @@ declare! {
     /// tlsTrustCertsFilePath, tlsCertificateFilePath, tlsKeyFilePath, authority, username, password, quotaBackendBytes.
     "metadataStoreConfigPath" => metadata_store_configuration: Option<String> as OrEmpty<Text> = "";
 
-    /// How long the servers of a shared metadata store wait for a silent broker before they take it for dead. So long the
-    /// topics of a host that is lost are not served.
+    /// Metadata session timeout. The topics of an unreachable host are unavailable for this long.
     "metadataStoreSessionTimeoutMillis" => metadata_session_timeout: Duration as Millis[1_000..=3_600_000] = "6000";
 
-    /// Bundles that a namespace is divided into when its creator does not say.
+    /// Default number of bundles in a new namespace.
     "defaultNumberOfNamespaceBundles" => default_bundles: u32 as Count[1..=4096] = "4", dynamic;
 
-    /// How many tenants there may be.
+    /// Maximum number of tenants.
     "maxTenants" => max_tenants: Option<u32> as OrNone<Count> = "0", dynamic;
 
-    /// How many namespaces a tenant may have.
+    /// Maximum number of namespaces per tenant.
     "maxNamespacesPerTenant" => max_namespaces_per_tenant: Option<u32> as OrNone<Count> = "0", dynamic;
 
-    /// Whether a tenant may be deleted together with what is in it.
+    /// Whether a tenant may be force-deleted with all its namespaces.
     "forceDeleteTenantAllowed" => force_delete_tenant: bool as Switch = "false", dynamic;
 
-    /// Whether a namespace may be deleted together with what is in it.
+    /// Whether a namespace may be force-deleted with all its topics.
     "forceDeleteNamespaceAllowed" => force_delete_namespace: bool as Switch = "false", dynamic;
 }

@@ -11,29 +11,28 @@ declare! {
     /// The data directory and what is in it.
     pub struct Storage, "Storage";
 
-    /// The directory that holds everything: messages, cursors and metadata.
+    /// Directory for the messages, cursors and metadata of a standalone broker.
     "dataDirectory" => data_directory: PathBuf as Directory = "./data";
 
-    /// Journals, each with a thread of its own, that entries are written to side by side. More than one helps where
-    /// the disk syncs several files at once.
+    /// Number of journals, each written by its own thread. More than one helps on disks that sync files in parallel.
     "storageJournals" => journals: u32 as Count[1..=64] = "1";
 
-    /// Size of a journal's segments. The first of a new directory is smaller, so that the start is short.
+    /// Size of a journal segment. The first segment of a new directory is smaller, for faster startup.
     "storageSegmentSizeMB" => segment_size: u64 as Megabytes[16..=16_384] = "256";
 
-    /// Memory that keeps the newest entries for consumers that are up to date.
+    /// Size of the cache of recent entries for tailing consumers.
     "managedLedgerCacheSizeMB" => cache_size: u64 as Megabytes[8..=1_048_576] = "128";
 
-    /// Entries at which a topic goes on in a new ledger.
+    /// Number of entries that triggers a ledger rollover.
     "managedLedgerMaxEntriesPerLedger" => max_ledger_entries: u32 as Count[1..=2_147_483_647] = "50000";
 
-    /// Size at which a topic goes on in a new ledger.
+    /// Ledger size that triggers a rollover.
     "managedLedgerMaxSizePerLedgerMbytes" => max_ledger_size: u64 as Megabytes[1..=1_048_576] = "2048";
 
-    /// Age a ledger has at least before a topic leaves it because of its entries or size.
+    /// Minimum age of a ledger before a rollover by entries or size.
     "managedLedgerMinLedgerRolloverTimeMinutes" => min_ledger_age: Duration as Minutes[0..=525_600] = "10";
 
-    /// Age at which a topic goes on in a new ledger in any case.
+    /// Ledger age that triggers a rollover.
     "managedLedgerMaxLedgerRolloverTimeMinutes" => max_ledger_age: Duration as Minutes[1..=525_600] = "240";
 
     /// Whether corrupt or missing stored data is skipped. If false, subscriptions stall at an unreadable entry, compaction
@@ -59,8 +58,7 @@ impl Storage {
     pub(crate) fn conflicts(&self, conflicts: &mut Vec<String>) {
         if self.min_ledger_age > self.max_ledger_age {
             conflicts.push(
-                "managedLedgerMinLedgerRolloverTimeMinutes is greater than managedLedgerMaxLedgerRolloverTimeMinutes: \
-                 it must be less or equal"
+                "managedLedgerMinLedgerRolloverTimeMinutes must not exceed managedLedgerMaxLedgerRolloverTimeMinutes"
                     .into(),
             );
         }

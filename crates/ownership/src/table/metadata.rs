@@ -55,7 +55,7 @@ impl MetadataTable {
                 let Some(unit) = unit_of(path) else { continue };
                 match row(&unit, record) {
                     Ok(row) => rows.push((unit, row)),
-                    Err(error) => tracing::error!(%unit, %error, "a record cannot be read and is left out"),
+                    Err(error) => tracing::error!(%unit, %error, "failed to parse ownership record; skipping it"),
                 }
             }
             if read < PAGE {
@@ -135,7 +135,7 @@ impl MetadataTable {
             async move {
                 match self.read(&unit).await {
                     Err(error @ TableError::Malformed { .. }) => {
-                        tracing::error!(%error, "a record cannot be read and counts as absent");
+                        tracing::error!(%error, "failed to parse ownership record; treating it as absent");
                         Ok(None)
                     }
                     outcome => outcome,
@@ -156,7 +156,7 @@ async fn until_answered<'a, T>(read: impl Fn() -> BoxFuture<'a, Result<T, TableE
     loop {
         match read().await {
             Ok(value) => return value,
-            Err(error) => tracing::warn!(%error, "reading the table of service units again"),
+            Err(error) => tracing::warn!(%error, "reloading the service unit table"),
         }
         tokio::time::sleep(delay).await;
         delay = (delay * 2).min(std::time::Duration::from_secs(1));

@@ -13,9 +13,12 @@ fn what_others_could_not_take_over_is_refused_with_the_reason() {
         (&["broker", "--set", "managedLedgerDefaultAckQuorum=3"], "managedLedgerDefaultAckQuorum = 3 is greater than"),
         (&["standalone", "--set", zookeeper], "use `plerion broker`"),
         (&["initialize-cluster-metadata", "-c", "c1", "-md", "embedded:"], "serves one process only"),
-        (&["initialize-cluster-metadata", "-c", "c1", "-md", "zk:a:1", "-cms", "zk:b:1"], "both must be the same"),
+        (
+            &["initialize-cluster-metadata", "-c", "c1", "-md", "zk:a:1", "-cms", "zk:b:1"],
+            "must equal the metadata store",
+        ),
         (&["admin", "metadata", "ls", "/", "--set", "metadataStoreUrl=memory:"], "serves one process only"),
-        (&["admin", "ledgers", "a/b", "--set", zookeeper], "`a/b` is no topic"),
+        (&["admin", "ledgers", "a/b", "--set", zookeeper], "invalid topic name `a/b`"),
     ] {
         let (code, _, error) = finish(plerion(arguments));
         assert_eq!(code, 2, "{arguments:?}: {error}");

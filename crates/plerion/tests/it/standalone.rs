@@ -49,7 +49,7 @@ fn wrong_configuration_is_refused_before_anything_is_made() {
         (&["--set", "bindAddress=0.0.0.0"], "listenOffLoopback=true"),
         (&["--set", "authenticationEnabled=true"], "authenticationEnabled requires authenticationProviders"),
         (&["-c", file], "broker.conf, line 2: maxMessageSize = `12MB` is not valid: expected a whole number of bytes"),
-        (&["-c", "/no/such/file"], "cannot read the configuration file /no/such/file"),
+        (&["-c", "/no/such/file"], "failed to read the configuration file /no/such/file"),
     ] {
         let (code, _, error) = finish(plerion(&[&["standalone", "--data", data], arguments].concat()));
         assert_eq!(code, 2, "{error}");
