@@ -63,6 +63,8 @@ const LOOKUP: Duration = Duration::from_secs(25);
 const CHOICE: Duration = Duration::from_secs(2);
 /// How long a client may wait for a bundle that is on its way to this broker.
 const ARRIVAL: Duration = Duration::from_secs(25);
+/// How long a request first waits for an announced bundle before it looks the owner up again; doubled each time.
+const MIN_RECHECK_INTERVAL: Duration = Duration::from_millis(5);
 /// How long another broker may take to answer an administrator's request.
 const ANSWER: Duration = Duration::from_secs(60);
 /// Between two looks while this broker does not know the owners yet.
@@ -220,11 +222,13 @@ impl Cluster {
             let leading = self.leader_by(deadline).await?;
             return if leading.is_self { Ok(leading.epoch) } else { Err(self.not_here(bundle, Some(&leading.broker))) };
         }
+        let mut recheck = MIN_RECHECK_INTERVAL;
         loop {
             let change = self.tokens.change(&unit);
             tokio::pin!(change);
             change.as_mut().enable();
-            let comes = match self.tokens.get(&unit) {
+            let token = self.tokens.get(&unit);
+            let comes = match token {
                 Some(Token::Held(epoch)) => return Ok(epoch),
                 Some(Token::Pending(_)) => true,
                 None => match self.handle.lookup(&unit, deadline - Instant::now()).await {
@@ -239,7 +243,14 @@ impl Cluster {
                     Err(error) => return Err(unanswered(&error)),
                 },
             };
-            if comes && timeout_at(deadline, change).await.is_err() || Instant::now() >= deadline {
+            if comes {
+                // A bundle that is split or reassigned before it has a token here never signals a change.
+                let until = if token.is_some() { deadline } else { deadline.min(Instant::now() + recheck) };
+                if timeout_at(until, change).await.is_err() {
+                    recheck *= 2;
+                }
+            }
+            if Instant::now() >= deadline {
                 return Err(self.not_here(bundle, None));
             }
         }
