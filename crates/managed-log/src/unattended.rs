@@ -37,7 +37,8 @@ impl Unattended {
     /// # Errors
     /// [`Error::Corrupt`].
     pub fn read(path: &str, row: Bytes) -> Result<Self, Error> {
-        Self::decode(row).map_err(|why| Error::Corrupt { path: path.into(), why: format!("the row: {why}").into() })
+        Self::decode(row)
+            .map_err(|why| Error::Corrupt { path: path.into(), why: format!("metadata record: {why}").into() })
     }
 
     fn decode(row: Bytes) -> Result<Self, Malformed> {
@@ -48,7 +49,7 @@ impl Unattended {
             State::Inline(state) => {
                 let mut slowest = None;
                 for cursor in TopicState::decode(state)?.cursors.into_values() {
-                    let at = Cursor::restore(&cursor.snapshot).map_err(|_| "a cursor cannot be read")?.mark_delete();
+                    let at = Cursor::restore(&cursor.snapshot).map_err(|_| "corrupt cursor")?.mark_delete();
                     slowest = Some(slowest.map_or(at, |slowest: Position| slowest.min(at)));
                 }
                 slowest.map_or(Cursors::None, Cursors::Slowest)

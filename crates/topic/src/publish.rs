@@ -171,7 +171,7 @@ impl Topic {
     pub async fn publish_own(&self, entry: &[u8]) -> Result<Position, Error> {
         self.check_publishable()?;
         let Some(log) = &self.log else {
-            return Err(Error::NotAllowed(format!("Topic {} keeps no messages", self.name())));
+            return Err(Error::NotAllowed(format!("Topic {} is non-persistent", self.name())));
         };
         let payload = Payload::parse(entry).map_err(|error| Error::NotAllowed(error.to_string()))?;
         self.count_messages().await?;
@@ -185,7 +185,7 @@ impl Topic {
             received: entry.len(),
             answer: Answer::Stored(None),
         });
-        let answer = answered.await.unwrap_or_else(|_| Err("the topic is gone".to_owned()));
+        let answer = answered.await.unwrap_or_else(|_| Err("the topic was closed".to_owned()));
         answer.map_err(|why| self.not_writable(&why))
     }
 
@@ -328,7 +328,7 @@ impl Pending {
                     producer.topic.context.clients.unanswered(producer.connection, self.received);
                     producer.answered();
                 }
-                Origin::Broker(answer) => _ = answer.send(Err("the topic is served elsewhere".to_owned())),
+                Origin::Broker(answer) => _ = answer.send(Err("the topic has moved".to_owned())),
             },
         }
     }
