@@ -100,6 +100,8 @@ impl Topic {
                     tracing::info!(topic = %topic.name(), removed, took = ?figures.took, "compacted");
                     (figures.status, figures.removed, figures.succeeded) = (CompactionStatus::Success, removed, now);
                 }
+                // The next owner runs it again.
+                Err(_) if topic.has_moved() => {}
                 Err(error) => {
                     tracing::warn!(topic = %topic.name(), %error, "compaction failed");
                     (figures.status, figures.failed) = (CompactionStatus::Failed(error.to_string()), now);

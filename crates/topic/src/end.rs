@@ -155,7 +155,7 @@ impl Topic {
     /// # Errors
     /// What the stores say; the next attempt goes on from there.
     pub async fn trim(self: &Rc<Self>, retention: Retention) -> Result<(), Error> {
-        if self.overrides_stale.get() {
+        if self.overrides_stale.get() || self.has_moved() {
             return Ok(());
         }
         let Some(log) = &self.log else { return Ok(()) };
@@ -171,7 +171,11 @@ impl Topic {
             .chain(counted)
             .chain(self.compaction_horizon())
             .min();
-        let trimmed = log.trim(slowest, retention).await?;
+        let trimmed = match log.trim(slowest, retention).await {
+            // The next owner trims it.
+            Err(_) if self.has_moved() => return Ok(()),
+            trimmed => trimmed?,
+        };
         if trimmed.ledgers > 0 {
             tracing::debug!(topic = %self.name(), ?trimmed, "trimmed");
             for subscription in self.subscriptions() {

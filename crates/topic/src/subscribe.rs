@@ -130,7 +130,7 @@ impl Topic {
     /// The subscription `new` asks for, made if need be.
     async fn obtain(self: &Rc<Self>, log: &ManagedLog, new: &NewConsumer) -> Result<Rc<Subscription>, Error> {
         if let Some(subscription) = self.subscription(&new.subscription) {
-            if subscription.is_fenced() {
+            if subscription.is_fenced() || subscription.awaits_seek_response() {
                 return Err(Error::SubscriptionFenced);
             }
             if subscription.consumer_count() == 0 {

@@ -179,7 +179,7 @@ async fn execute_for(
     match request {
         Request::Close => subscription.release_consumer(consumer),
         Request::Unsubscribe { force } => subscription.unsubscribe_for(consumer, force).await?,
-        Request::Seek(target) => subscription.seek(target).await?,
+        Request::Seek(target) => subscription.seek_for(target).await?,
         Request::LastMessage => return Ok(Response::LastMessage(subscription.last_message_for(read_compacted).await?)),
     }
     Ok(Response::Done)

@@ -53,6 +53,10 @@ pub struct Subscription {
     scratch: RefCell<Scratch>,
     /// A seek is under way: nobody may join.
     seeking: Cell<bool>,
+    /// Grows with each seek, across owners; 0 before the first. Forwarded acknowledgements of an earlier one are void.
+    pub(crate) generation: Cell<u64>,
+    /// Until when no consumer may attach after a forwarded seek.
+    closed_until: Cell<Option<tokio::time::Instant>>,
     deleted: Cell<bool>,
     /// There while its bundle is being moved: what is acknowledged now may be for the next owner.
     leaving: RefCell<Option<Leaving>>,
@@ -159,6 +163,8 @@ impl Subscription {
             timer: RefCell::default(),
             scratch: RefCell::default(),
             seeking: Cell::new(false),
+            generation: Cell::new(0),
+            closed_until: Cell::default(),
             deleted: Cell::new(false),
             leaving: RefCell::default(),
             late_acks: InFlight::default(),

@@ -1,10 +1,16 @@
 //! Commands of consumers whose subscription is moving, on the previous owner and on the next.
 
 use std::rc::Rc;
+use std::time::Duration;
 
-use super::{LastMessage, Subscription};
+use tokio::time::Instant;
+
+use super::{LastMessage, Subscription, Target};
 use crate::Error;
 use crate::transfer::Permit;
+
+/// How long the response to a forwarded seek has to reach the client before consumers may attach again.
+const SEEK_RESPONSE_GRACE: Duration = Duration::from_millis(100);
 
 impl Subscription {
     /// Admits a command of a consumer, as [`Topic::admit`](crate::Topic::admit) does.
@@ -51,6 +57,23 @@ impl Subscription {
         if is_last {
             self.left();
         }
+    }
+
+    /// Seeks on behalf of a consumer of a previous owner.
+    ///
+    /// On the response, clients clear their receive queue and flush old acknowledgements. That is harmless only while they are
+    /// disconnected, and this response takes a longer path than the reconnect, so consumers are kept out a little longer.
+    ///
+    /// # Errors
+    /// As [`seek`](Self::seek).
+    pub async fn seek_for(self: &Rc<Self>, target: Target) -> Result<(), Error> {
+        self.seek(target).await?;
+        self.closed_until.set(Some(Instant::now() + SEEK_RESPONSE_GRACE));
+        Ok(())
+    }
+
+    pub(crate) fn awaits_seek_response(&self) -> bool {
+        self.closed_until.get().is_some_and(|until| Instant::now() < until)
     }
 
     /// Unsubscribes on behalf of the consumer `name` of a previous owner.

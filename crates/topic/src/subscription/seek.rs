@@ -51,6 +51,8 @@ impl Subscription {
             let batch = batch.as_deref().map(|left| (left, 0));
             self.cursor.borrow_mut().seek(position, batch, &self.log);
             self.dispatcher.borrow_mut().rewind();
+            // The time keeps it growing when a topic is reopened from storage.
+            self.generation.set(self.generation.get().saturating_add(1).max(self.context.clock.wall_ms()));
         }
         self.persist().await
     }

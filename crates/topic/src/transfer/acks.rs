@@ -73,6 +73,7 @@ impl LateAcks {
             subscription: subscription.name.to_string(),
             cumulative: ack.ack_type == AckType::Cumulative,
             ids: ids.collect(),
+            generation: subscription.generation.get(),
         };
         let _in_flight = subscription.late_acks.begin();
         let (context, subscription) = (subscription.context.clone(), Rc::downgrade(subscription));
@@ -142,6 +143,10 @@ impl Topic {
     pub async fn take_ack(&self, bytes: Bytes) -> Result<(), Error> {
         let ack = format::Ack::decode(bytes).map_err(format::malformed)?;
         let Some(subscription) = self.subscription(&ack.subscription) else { return Ok(()) };
+        // Applying them would skip messages that a later seek has restored.
+        if ack.generation < subscription.generation.get() {
+            return Ok(());
+        }
         let pieces = ack.ids.into_iter().map(|id| Piece { at: id.id.into(), left: id.left, batch_size: id.batch_size });
         subscription.take_ack(ack.cumulative, pieces);
         subscription.persist().await

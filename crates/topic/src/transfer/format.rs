@@ -195,6 +195,9 @@ pub(super) struct Ack {
     pub(super) cumulative: bool,
     #[prost(message, repeated, tag = "4")]
     pub(super) ids: Vec<Acked>,
+    /// The subscription's seek generation at the broker that received them.
+    #[prost(uint64, tag = "5")]
+    pub(super) generation: u64,
 }
 
 /// An entry that is acknowledged, or a batch of which some messages are.

@@ -83,6 +83,10 @@ impl Bundle {
 }
 
 impl Topic {
+    pub(crate) fn has_moved(&self) -> bool {
+        self.bundle().is_some_and(|bundle| bundle.gate.has_moved())
+    }
+
     /// Admits an operation, as [`Bundle::admit`] does.
     ///
     /// # Errors

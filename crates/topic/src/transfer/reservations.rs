@@ -51,7 +51,7 @@ impl Topic {
     }
 
     async fn wait_while(&self, condition: impl Fn() -> bool) {
-        while condition() && self.bundle().is_some_and(|bundle| !bundle.gate.has_moved()) {
+        while condition() && !self.has_moved() {
             sleep(POLL_INTERVAL).await;
         }
     }

@@ -1,5 +1,6 @@
 //! The state of a topic that exists only in memory and is sent once, at the cut.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -16,6 +17,9 @@ pub(super) struct Sessions {
     reservations: Vec<Reservation>,
     #[prost(message, optional, tag = "3")]
     compaction: Option<Compaction>,
+    /// The seek generations of the subscriptions that have one.
+    #[prost(btree_map = "string, uint64", tag = "4")]
+    generations: BTreeMap<String, u64>,
 }
 
 /// A non-durable subscription.
@@ -92,8 +96,11 @@ impl Compaction {
 
 impl Topic {
     pub(super) fn export_sessions(&self) -> Option<Sessions> {
+        let subscriptions = self.subscriptions.borrow();
+        let sought = subscriptions.values().filter(|one| one.generation.get() > 0);
         let sessions = Sessions {
-            readers: self.subscriptions.borrow().values().filter_map(|one| one.export_reader()).collect(),
+            generations: sought.map(|one| (one.name.to_string(), one.generation.get())).collect(),
+            readers: subscriptions.values().filter_map(|one| one.export_reader()).collect(),
             reservations: self.export_reservations(),
             compaction: Compaction::of(self.compaction()),
         };
@@ -103,6 +110,9 @@ impl Topic {
     pub(super) fn import_sessions(self: &Rc<Self>, sessions: Sessions) {
         sessions.readers.into_iter().for_each(|reader| Subscription::import_reader(self, reader));
         sessions.reservations.into_iter().for_each(|reservation| self.import_reservation(reservation));
+        for (name, generation) in sessions.generations {
+            self.subscription(&name).iter().for_each(|subscription| subscription.generation.set(generation));
+        }
         self.compaction.replace(sessions.compaction.map(Compaction::into_stats).unwrap_or_default());
     }
 

@@ -7,13 +7,14 @@ use plerion_ledger::Epoch;
 use plerion_metadata::{Call, Fate, FaultyStore};
 use plerion_subscription::dispatcher::Kind;
 use plerion_topic::transfer::{Source, Standby};
-use plerion_topic::{Bundle, CompactionStatus, Error, NewConsumer, NewProducer, Start, Topic};
+use plerion_topic::{Bundle, CompactionStatus, Error, NewConsumer, NewProducer, Start, Target, Topic};
 use plerion_wire::proto::ProducerAccessMode;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Move;
 use crate::compaction::{compact, publish, reader, trimmed_table};
 use crate::consuming::numbers;
+use crate::message::ack;
 use crate::world::{Life, World, consumer, on_shard, producer, settle};
 
 /// Moves a bundle with one topic. The new owner has not run any of its tasks yet.
@@ -178,4 +179,38 @@ fn deleting_a_topic_while_ledgers_are_linked_does_not_fence_the_owner() {
             assert!(deleted.is_ok() && linked.is_ok(), "after {delay} ms: {deleted:?}, {linked:?}");
         });
     }
+}
+
+#[test]
+fn consumer_cannot_attach_before_the_response_to_its_forwarded_seek() {
+    on_shard(async {
+        let world = World::new().await;
+        let topic = world.open().await;
+        publish(&world, &topic, 0..3).await;
+        world.consumer(&topic, Kind::Exclusive, 1, 1).await;
+        let (life, topic) = transfer(&world, &world.bundle, 2).await;
+        topic.subscription("s").unwrap().seek_for(Target::Entry(topic.last_position().unwrap())).await.unwrap();
+        let returning = consumer(1, "s", Kind::Exclusive);
+        assert!(matches!(topic.subscribe(returning.clone()).await, Err(Error::SubscriptionFenced)));
+        sleep(Duration::from_millis(100)).await;
+        assert_eq!(read(&life, &topic, returning).await, ["2"]);
+    });
+}
+
+#[test]
+fn forwarded_acknowledgement_does_not_undo_a_later_seek() {
+    on_shard(async {
+        let world = World::new().await;
+        let topic = world.open().await;
+        publish(&world, &topic, 0..1).await;
+        let (early, at) = (world.consumer(&topic, Kind::Exclusive, 1, 1).await, topic.last_position().unwrap());
+        let mut moving = Move::begin(&world, &world.bundle).await;
+        let sealed = moving.cut().await;
+        ack(&early, [at]);
+        let (source, second, topics) = moving.commit(2, sealed);
+        topics[0].subscription("s").unwrap().seek(Target::Entry(at)).await.unwrap();
+        let (_life, topic) = transfer(&world, &second.bundle, 3).await;
+        topic.take_ack(source.next_ack().await.bytes).await.unwrap();
+        assert_eq!(topic.backlog(), 1);
+    });
 }
