@@ -60,3 +60,27 @@ def test_null_value_removes_its_key(client, topic, admin):
 def test_shared_consumers_cannot_read_compacted(client, topic):
     with pytest.raises((pulsar.PulsarException, ValueError)):
         client.subscribe(topic, "s", pulsar.ConsumerType.Shared, is_read_compacted=True)
+
+
+@pytest.mark.parametrize("codec", ["LZ4", "ZLib", "ZSTD", "SNAPPY"])
+def test_batch_larger_than_a_message_stays_readable(client, topic, admin, codec):
+    client.subscribe(topic, "keep").close()
+    producer = client.create_producer(
+        topic,
+        compression_type=getattr(pulsar.CompressionType, codec),
+        batching_enabled=True,
+        batching_max_allowed_size_in_bytes=16 << 20,
+        batching_max_publish_delay_ms=60_000,
+    )
+    value = b"x" * (1 << 20)
+    for key in "aabcdef":
+        producer.send_async(value, lambda *_: None, partition_key=key)
+    producer.flush()
+    compact(admin, topic)
+    consumer = client.subscribe(topic, "table", is_read_compacted=True, initial_position=EARLIEST)
+    table = {}
+    while "f" not in table:
+        message = consumer.receive(20_000)
+        if message.data():
+            table[message.partition_key()] = message.data() == value
+    assert table == dict.fromkeys("abcdef", True)

@@ -17,6 +17,7 @@ mod leftovers;
 mod links;
 mod lookup;
 mod members;
+mod model;
 mod moves;
 mod partitions;
 mod placement;
