@@ -156,7 +156,8 @@ impl Router {
         let (id, session) = (request.id, destination.session);
         failpoint::reach(Step::ClaimDurable, id);
         let Some(instance) = destination.instance else { return self.run_locally(request, session) };
-        if self.peer(session).is_some() {
+        // A node that was disabled while the claim was being written is about to close, and must get no new work.
+        if self.peer(session).is_some() && (pinned || self.connections.is_enabled(&instance)) {
             request.permit.into_iter().for_each(|permit| self.admission.assign(permit, session));
             self.counters.forwarded += 1;
             return self.output.act(session, Action::Send(Outbound::Request { id, body: request.body }));

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use plerion_bus::Durability;
 use plerion_clock::SystemClock;
+use plerion_evento_wire::names::payload;
 use plerion_evento_wire::{HandlerKind, Outcome, Request, Response};
 use plerion_ledger::LedgerId;
 use plerion_ledger::disk::sim::Machine;
@@ -198,4 +199,20 @@ async fn large_response_is_streamed_from_the_log_until_it_expires_and_is_trimmed
     drop((caller, handler));
     server.assert_no_leak().await;
     assert!(eventually(|| stored_ledgers(&server).iter().all(|ledger| !old_ledgers.contains(ledger))).await);
+}
+
+#[tokio::test]
+async fn handler_that_is_disabled_while_a_claim_is_written_is_replaced() {
+    let server = Server::start().await;
+    let ((mut caller, mut leaving), work) = (server.pair().await, request("Work"));
+    server.ledgers.hold();
+    caller.send(work.clone()).await;
+    caller.assert_quiet().await;
+    leaving.notify(payload::DISABLE, bytes::Bytes::new()).await;
+    leaving.assert_quiet().await;
+    let mut replacement = server.handler("replacement").await;
+    server.ledgers.release();
+    assert_eq!(replacement.request().await, work);
+    caller.finish(&work, &mut replacement).await;
+    leaving.assert_quiet().await;
 }
