@@ -66,7 +66,7 @@ pub(crate) struct Router {
     starting: BTreeMap<SessionId, Millis>,
     /// Admitted requests whose only handlers are starting.
     parked: Vec<(Incoming, Permit)>,
-    /// Sessions that were sent replies since their last Ping.
+    /// Sessions to ping at the next tick, to confirm their replies or to measure their clocks.
     unconfirmed: BTreeSet<SessionId>,
     next_saturation_warning: Millis,
 }

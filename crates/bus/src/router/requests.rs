@@ -41,6 +41,10 @@ impl Router {
                 return self.reply(session, id, Reply::Failure(refusal), None);
             }
         };
+        if incoming.deadline <= self.now {
+            // The peer's clock may have been set back, which only a Pong reveals.
+            self.unconfirmed.insert(session);
+        }
         match self.admission.submit(session, incoming, bytes) {
             Decision::Run(incoming, permit) => self.route(incoming, Some(permit)),
             Decision::Queued => {}

@@ -1,6 +1,6 @@
 //! What a retry receives, by the point at which the first attempt broke.
 
-use plerion_evento_wire::{Failure, HandlerKind, Hello, Outcome, Request, Response};
+use plerion_evento_wire::{Failure, HandlerKind, Hello, Message, Outcome, Request, Response};
 use uuid::Uuid;
 
 use crate::peer::{assert_failure, hello, request, success};
@@ -190,4 +190,15 @@ async fn byte_budgets_bound_outcomes_and_the_reconnect_buffer() {
         caller.round_trip(request("Work"), &mut handler).await;
     }
     server.until(|m| m.retained_outcomes <= 8 && m.unconfirmed_deliveries <= 4 && m.dropped_deliveries >= 16).await;
+}
+
+#[tokio::test]
+async fn caller_whose_clock_is_set_back_is_served_again_after_a_ping() {
+    let server = Server::start().await;
+    let (mut caller, mut handler) = server.pair().await;
+    let work = Request { timestamp_ms: START_MS - 3_600_000, ..request("Work") };
+    assert_failure(caller.call(&work).await, Outcome::Refused, "RequestTimeoutException");
+    let Some((Message::Ping(ping), _)) = caller.next_frame().await else { panic!("expected a Ping") };
+    caller.send(ping.pong(work.timestamp_ms)).await;
+    caller.round_trip(work, &mut handler).await;
 }
