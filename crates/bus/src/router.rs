@@ -37,6 +37,8 @@ pub(crate) use output::{Action, LocalRun, Outbound, Output};
 
 /// The longest bundle ID, instance ID or payload type.
 const MAX_NAME_BYTES: usize = 1024;
+/// Per connection, so that an unauthenticated peer cannot fill the log at the speed of its link.
+const MAX_LOGGED_UNEXPECTED: u64 = 8;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Mode {
@@ -108,8 +110,9 @@ impl Router {
             Ok(Message::Ping(ping)) => self.output.send(session, ping.pong(self.now.cast_signed()).encode()),
             Ok(Message::Pong(pong)) => self.pong(session, &pong),
             Ok(message @ (Message::Welcome(_) | Message::Reject(_))) => {
-                self.counters.protocol_errors += 1;
-                log_event!(warn, "unrouted_message", "type" = message.tag(), session = session.0);
+                if self.count_unexpected(session) {
+                    log_event!(warn, "unrouted_message", "type" = message.tag(), session = session.0);
+                }
             }
             Err(error) => {
                 self.counters.protocol_errors += 1;
@@ -117,6 +120,14 @@ impl Router {
                 self.close(session, Action::Abort);
             }
         }
+    }
+
+    /// Counts a message that the session's phase does not allow, and returns whether to log it.
+    fn count_unexpected(&mut self, session: SessionId) -> bool {
+        self.counters.protocol_errors += 1;
+        let Some(state) = self.sessions.get_mut(&session) else { return false };
+        state.unexpected_messages += 1;
+        state.unexpected_messages <= MAX_LOGGED_UNEXPECTED
     }
 
     /// Handles a message of a partition.
@@ -138,7 +149,7 @@ impl Router {
     }
 
     fn reply(&mut self, session: SessionId, id: Uuid, reply: Reply, delivery: Option<u64>) {
-        let Some(Session { phase, pings }) = self.sessions.get_mut(&session) else { return };
+        let Some(Session { phase, pings, .. }) = self.sessions.get_mut(&session) else { return };
         let wants_outcome = match phase {
             Phase::Accepted => false,
             Phase::Registered(peer) => peer.wants_outcome,
@@ -172,7 +183,7 @@ impl Router {
 
     fn pong(&mut self, session: SessionId, pong: &Pong) {
         log_event!(trace, "pong_received", session = session.0);
-        if let Some(Session { phase: Phase::Registered(peer), pings }) = self.sessions.get_mut(&session)
+        if let Some(Session { phase: Phase::Registered(peer), pings, .. }) = self.sessions.get_mut(&session)
             && let Some(through) = pings.pong(pong)
         {
             peer.clock.observe(pong.timestamp_ms, self.now);

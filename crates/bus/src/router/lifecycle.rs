@@ -20,8 +20,10 @@ impl Router {
 
     pub(super) fn hello(&mut self, session: SessionId, hello: &Hello) {
         if self.peer(session).is_some() {
-            self.counters.protocol_errors += 1;
-            return log_event!(warn, "duplicate_hello", session = session.0);
+            if self.count_unexpected(session) {
+                log_event!(warn, "duplicate_hello", session = session.0);
+            }
+            return;
         }
         // Validation comes first, so that a rejected peer cannot disturb the instance that it names.
         let Err((code, reason)) = self.validate(hello) else { return self.welcome(session, hello) };

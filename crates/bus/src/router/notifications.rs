@@ -31,7 +31,9 @@ impl Router {
     pub(super) fn notification(&mut self, session: SessionId, notification: Notification, bytes: usize) {
         let Notification { payload_type, payload, .. } = notification;
         let Some(node) = self.peer(session).map(|peer| peer.node.clone()) else {
-            self.counters.protocol_errors += 1;
+            if !self.count_unexpected(session) {
+                return;
+            }
             if payload_type == payload::DISCOVERY {
                 log_event!(warn, "discovery_before_handshake");
             }

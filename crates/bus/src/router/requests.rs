@@ -192,8 +192,10 @@ impl Router {
     pub(super) fn response(&mut self, session: SessionId, response: wire::Response, body: Bytes) {
         let id = response.correlation_id;
         let Some(instance) = self.peer(session).map(|peer| peer.node.instance_id.clone()) else {
-            self.counters.protocol_errors += 1;
-            return log_event!(warn, "response_before_handshake", session = session.0);
+            if self.count_unexpected(session) {
+                log_event!(warn, "response_before_handshake", session = session.0);
+            }
+            return;
         };
         failpoint::reach(Step::ResponseRead, id);
         // Only the server states an outcome. A handler that passes on the refusal of a nested request did run.

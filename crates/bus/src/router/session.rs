@@ -31,6 +31,7 @@ pub(super) enum Phase {
 pub(super) struct Session {
     pub(super) phase: Phase,
     pub(super) pings: Pings,
+    pub(super) unexpected_messages: u64,
 }
 
 impl Session {

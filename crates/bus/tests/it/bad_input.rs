@@ -107,3 +107,14 @@ async fn empty_frames_are_skipped_and_abandoned_chunks_expire() {
     server.logged(&["chunk_stream_expired stream bytes"]).await;
     server.until(|m| (m.reassembly_bytes, m.protocol_errors) == (0, 0)).await;
 }
+
+#[tokio::test]
+async fn all_unexpected_messages_are_counted_but_only_the_first_are_logged() {
+    let server = Server::start().await;
+    let mut early = server.connect().await;
+    for _ in 0..20 {
+        early.notify(payload::ENABLE, Bytes::new()).await;
+    }
+    server.until(|m| m.protocol_errors == 20).await;
+    assert_eq!(server.times_logged("notification_before_handshake"), 8);
+}

@@ -126,6 +126,10 @@ impl Server {
         }
     }
 
+    pub(crate) fn times_logged(&self, event: &str) -> usize {
+        String::from_utf8_lossy(&self.log.0.lock()).matches(&format!(" event={event} ")).count()
+    }
+
     /// Asserts that all state disappears once the peers are gone and every TTL has passed.
     pub(crate) async fn assert_no_leak(&self) {
         self.until(|m| m.sessions + m.connected_nodes + m.available_nodes + m.open_claims + m.pending_calls == 0).await;
