@@ -167,6 +167,9 @@ fn report(notice: Notice, counters: &mut Metrics) {
         Notice::Redelivered { id, instance } => {
             log_event!(info, "buffered_response_delivered", correlationId = %id, originator = &*instance);
         }
+        Notice::DeliveryExpired { id, instance } => {
+            log_event!(debug, "buffered_response_expired", correlationId = %id, originator = &*instance);
+        }
         Notice::DeliveriesDropped(removed) => {
             counters.dropped_deliveries += removed as u64;
             log_event!(info, "reconnect_buffer_pruned", removed);

@@ -96,5 +96,6 @@ pub(crate) enum Notice {
     OutcomesEvicted(usize),
     Buffered { id: Uuid, instance: Name },
     Redelivered { id: Uuid, instance: Name },
+    DeliveryExpired { id: Uuid, instance: Name },
     DeliveriesDropped(usize),
 }

@@ -107,7 +107,10 @@ impl Router {
             Ok(Message::Response(response)) => self.response(session, response, body),
             Ok(Message::Hello(hello)) => self.hello(session, &hello),
             Ok(Message::Notification(notification)) => self.notification(session, notification, body.len()),
-            Ok(Message::Ping(ping)) => self.output.send(session, ping.pong(self.now.cast_signed()).encode()),
+            Ok(Message::Ping(ping)) => {
+                log_event!(trace, "pong_replied", session = session.0);
+                self.output.send(session, ping.pong(self.now.cast_signed()).encode());
+            }
             Ok(Message::Pong(pong)) => self.pong(session, &pong),
             Ok(message @ (Message::Welcome(_) | Message::Reject(_))) => {
                 if self.count_unexpected(session) {

@@ -130,8 +130,10 @@ impl Mailboxes {
     /// Drops expired deliveries and unused mailboxes.
     pub(crate) fn prune(&mut self, now: Millis, effects: &mut Effects) {
         let before = self.usage.deliveries;
-        self.by_instance.retain(|_, mailbox| {
-            while mailbox.pop_if(&mut self.usage, |oldest| oldest.expires_at < now).is_some() {}
+        self.by_instance.retain(|instance, mailbox| {
+            while let Some((id, _)) = mailbox.pop_if(&mut self.usage, |oldest| oldest.expires_at < now) {
+                effects.notices.push(Notice::DeliveryExpired { id, instance: instance.clone() });
+            }
             if mailbox.unconfirmed.is_empty() {
                 mailbox.unconfirmed = LinkedHashMap::new();
             }

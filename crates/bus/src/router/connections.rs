@@ -27,9 +27,9 @@ impl ConnectionRegistry {
             old
         });
         events.publish(&BusEvent::NodeJoined(node));
-        events.publish(&BusEvent::ViewChanged);
+        self.view_changed(events);
         if was_enabled {
-            events.publish(&BusEvent::AvailableViewChanged);
+            self.available_view_changed(events);
         }
         superseded
     }
@@ -44,8 +44,8 @@ impl ConnectionRegistry {
         self.view.remove(instance);
         self.enabled.remove(instance);
         events.publish(&BusEvent::NodeLeft { node, reason: "transport_disconnected" });
-        events.publish(&BusEvent::ViewChanged);
-        events.publish(&BusEvent::AvailableViewChanged);
+        self.view_changed(events);
+        self.available_view_changed(events);
         true
     }
 
@@ -57,9 +57,19 @@ impl ConnectionRegistry {
         if changed {
             let event = if enabled { BusEvent::NodeEnabled } else { BusEvent::NodeDisabled };
             events.publish(&event(node.clone()));
-            events.publish(&BusEvent::AvailableViewChanged);
+            self.available_view_changed(events);
         }
         changed
+    }
+
+    fn view_changed(&self, events: &mut EventBus) {
+        log_event!(debug, "view_changed", nodes = self.view.len());
+        events.publish(&BusEvent::ViewChanged);
+    }
+
+    fn available_view_changed(&self, events: &mut EventBus) {
+        log_event!(debug, "available_view_changed", nodes = self.enabled.len());
+        events.publish(&BusEvent::AvailableViewChanged);
     }
 
     pub(super) fn lookup(&self, instance: &str) -> Option<&(Node, SessionId)> {

@@ -133,6 +133,12 @@ impl Link {
         if !may_read {
             liveness.last_read = liveness.last_read.max(liveness.last_write);
         }
-        liveness.check(self.unwritten_bytes(), config, now)
+        let (was_writable, pending) = (liveness.is_writable, self.unwritten_bytes());
+        let alarm = liveness.check(pending, config, now);
+        if liveness.is_writable != was_writable {
+            let name = if was_writable { "backpressure_engaged" } else { "backpressure_writable" };
+            log_event!(debug, name, channel = self.session.0, pendingBytes = pending);
+        }
+        alarm
     }
 }

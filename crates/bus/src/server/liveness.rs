@@ -28,7 +28,7 @@ pub(super) struct Liveness {
     pub(super) state: State,
     pub(super) last_read: Millis,
     pub(super) last_write: Millis,
-    is_writable: bool,
+    pub(super) is_writable: bool,
     writability_changed_at: Millis,
     flaps: u32,
 }

@@ -111,6 +111,7 @@ async fn t32_t35_degraded_peer_is_still_routed_to_and_recovers() {
     tokio::time::timeout(TIMEOUT, becomes_degraded(true)).await.unwrap();
     server
         .logged(&[
+            "backpressure_engaged channel pendingBytes",
             "backpressure_sustained channel pendingBytes flapsSinceLast",
             "state_transition connection from to reason",
         ])
@@ -121,6 +122,7 @@ async fn t32_t35_degraded_peer_is_still_routed_to_and_recovers() {
         caller.finish(&handler.request().await, &mut handler).await;
     }
     tokio::time::timeout(TIMEOUT, becomes_degraded(false)).await.unwrap();
+    server.logged(&["backpressure_writable channel"]).await;
 }
 
 #[tokio::test]

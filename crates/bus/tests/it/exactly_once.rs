@@ -149,6 +149,7 @@ async fn r19_silent_handler_ends_a_claim_at_its_deadline_or_after_five_minutes()
     drop((caller, handler));
     server.assert_no_leak().await;
     server.logged(&["forwarding_table_pruned count remaining", "reconnect_buffer_pruned removed"]).await;
+    server.logged(&["buffered_response_expired correlationId originator"]).await;
 }
 
 #[tokio::test]

@@ -51,7 +51,7 @@ impl Server {
         configure(&mut config);
         let (log, ledgers, clock) = (Log::default(), MemoryStore::new(), ManualClock::starting_at(START_MS as u64));
         let (writer, store) = (log.clone(), ledgers.clone());
-        let subscriber = tracing_subscriber::fmt().with_ansi(false).with_max_level(tracing::Level::DEBUG);
+        let subscriber = tracing_subscriber::fmt().with_ansi(false).with_max_level(tracing::Level::TRACE);
         let _logging = tracing::subscriber::set_default(subscriber.with_writer(move || writer.clone()).finish());
         let metadata = Arc::new(plerion_metadata::MemoryStore::new());
         let storage =

@@ -223,3 +223,13 @@ async fn l24_r16_stop_records_unfinished_requests_as_indeterminate() {
     server.restart().await;
     assert_eq!(server.caller().await.call(&work).await, response);
 }
+
+#[tokio::test]
+async fn view_changes_and_heartbeats_are_logged() {
+    let server = Server::start().await;
+    let (mut caller, mut handler) = server.pair().await;
+    caller.round_trip(request("Work"), &mut handler).await;
+    caller.confirm().await;
+    server.logged(&["view_changed nodes", "available_view_changed nodes"]).await;
+    server.logged(&["ping_sent", "pong_received", "pong_replied"]).await;
+}
