@@ -12,7 +12,8 @@ const INDEX_FILE: &str = "metadata/event-index.redb";
 pub(super) fn config(settings: &Settings, storage: Storage) -> Config {
     let keys = &settings.event_store;
     let mut config = Config::new(plerion_eventstore::Config::new(backend(settings, storage)));
-    config.store.response_ttl = settings.bus.outcome_ttl;
+    // The store's TTL starts at the commit, and the bus's at the outcome, which may be as late as the deadline.
+    config.store.response_ttl = settings.bus.outcome_ttl.saturating_add(settings.bus.max_request_time);
     config.store.cache_bytes = usize::try_from(keys.cache_bytes).unwrap_or(usize::MAX);
     config.fetch_concurrency = u16::try_from(keys.fetch_concurrency).unwrap_or(u16::MAX);
     config.fetch_max_age = keys.fetch_max_age.unwrap_or_default();
