@@ -15,9 +15,10 @@ const MEAN_UTILIZATION: f64 = 0.25;
 const MIN_SPEED_KBIT: f64 = 4_000.0;
 /// Less traffic than this counts as none.
 const IDLE_KBIT: f64 = 32.0;
-/// The guess is revised once traffic has been this many times its basis for this many samples.
-const GROWTH: (f64, u32) = (1.5, 2);
-const DECLINE: (f64, u32) = (0.25, 10);
+/// The guess is revised once traffic has been this many times its basis for this many samples. A revision restarts
+/// the policy, so a pause between two bursts must not cause one.
+const GROWTH: (f64, u32) = (3.0, 2);
+const DECLINE: (f64, u32) = (0.25, 600);
 
 pub(super) struct AssumedCapacity {
     /// The cluster's traffic when the speed was set.

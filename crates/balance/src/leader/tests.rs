@@ -118,6 +118,16 @@ fn skew_is_evened_out_once_at_any_scale_when_link_speed_is_unknown() {
 }
 
 #[test]
+fn bursts_restart_the_policy_only_once() {
+    let mut cluster = Cluster::new(&[PLERION], 0.0);
+    for rate in [100.0, 0.0, 200.0, 0.0, 100.0] {
+        cluster.rate = rate;
+        (0..60).for_each(|_| cluster.advance(&BROKERS));
+    }
+    assert_eq!(cluster.model.generation, 1);
+}
+
+#[test]
 fn lost_samples_block_cycles_and_moves_until_the_broker_has_warmed_up_again() {
     for manager in MANAGERS {
         let changes = [("loadManagerClassName", manager)];

@@ -91,7 +91,12 @@ fn plerion_splits_a_hot_bundle_and_spreads_its_parts() {
 
 #[test]
 fn switching_managers_moves_nothing_and_interrupts_no_client() {
-    let changes = [("loadBalancerSheddingEnabled", "true"), ("loadBalancerOverrideBrokerNicSpeedGbps", "100")];
+    // Shedding is on, but the load gives no manager a reason for it.
+    let changes = [
+        ("loadBalancerSheddingEnabled", "true"),
+        ("loadBalancerSheddingConditionHitCountThreshold", "1000"),
+        ("loadBalancerOverrideBrokerNicSpeedGbps", "100"),
+    ];
     run_with(3, &settings(&changes), async |members| {
         let leader = &members[leader(&members).await];
         let traffic = Traffic::new(&members).await;
