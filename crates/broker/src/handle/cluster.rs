@@ -103,10 +103,12 @@ impl Handle {
         }
         let (unit, handle) = (bundle.unit(), cluster.handle());
         let deadline = Instant::now() + self.settings().current().load_manager.unload_timeout;
+        let mut is_retry = false;
         loop {
             let owner = handle.lookup(&unit, deadline - Instant::now()).await.map_err(|error| failed(&error))?;
             let outcome = match (&owner, &to) {
                 (None, None) => return Ok(()),
+                (Some(owner), Some(to)) if owner == to && is_retry => return Ok(()),
                 (Some(owner), Some(to)) if owner == to => {
                     let why = format!("{unit} is served by {to} already: it cannot be transferred to the same broker");
                     return Err(Failure { conflict: Some(Conflict::Busy), ..Failure::not_allowed(why) });
@@ -126,11 +128,7 @@ impl Handle {
                 {
                     // Whatever is being done with it comes first. If that brought it where it is wanted, all is well.
                     tokio::time::sleep(BUSY).await;
-                    if let (Some(to), Ok(Some(owner))) = (&to, handle.lookup(&unit, MOVE).await)
-                        && owner == *to
-                    {
-                        return Ok(());
-                    }
+                    is_retry = true;
                 }
                 Err(error) => return Err(failed(&error)),
             }
