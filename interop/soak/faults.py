@@ -14,6 +14,7 @@ import sys
 import tempfile
 import time
 
+import balancing
 import crashes
 import partitions
 import tables
@@ -23,12 +24,13 @@ SCENARIOS = [
     *(crashes.killed, crashes.stopped, crashes.planned, crashes.mixed),
     *(partitions.storeless, partitions.strangers, partitions.bookless, partitions.away),
     tables.switched,
+    *(balancing.leader_killed, balancing.leader_paused, balancing.managers),
 ]
 
 
 def main():
     named = {scenario.__name__: scenario for scenario in SCENARIOS}
-    listing = "\n".join(f"  {name:12} {run.__doc__.splitlines()[0]}" for name, run in named.items())
+    listing = "\n".join(f"  {name:14} {run.__doc__.splitlines()[0]}" for name, run in named.items())
     options = argparse.ArgumentParser(
         description=__doc__, epilog=f"scenarios:\n{listing}", formatter_class=argparse.RawDescriptionHelpFormatter
     )
