@@ -105,7 +105,7 @@ fn log_manager(config: &ManagerConfig) {
     let status = config.status();
     let (event, manager, policy) = ("load_manager_selected", &*status.effective, &*status.policy);
     match &status.warning {
-        Some(warning) => tracing::warn!(event, manager, policy, %warning, "load manager is not the one configured"),
+        Some(warning) => tracing::warn!(event, manager, policy, %warning, "load manager does not run as configured"),
         None => tracing::info!(event, manager, policy, "load manager selected"),
     }
 }

@@ -9,8 +9,8 @@ use rand::rngs::SmallRng;
 use crate::leader::{link_speed, prepare};
 use crate::view::DryRun;
 
-/// Enough for the longest default hit count, which is 8.
-const MAX_CYCLES: u32 = 16;
+/// Outlasts every default hit count, and the Plerion policy's wait for a burst to end.
+const MAX_CYCLES: u32 = 80;
 
 /// Feeds the same measurements to a new instance of the policy for as long as it waits for the imbalance to last.
 pub(crate) fn run(
@@ -41,8 +41,8 @@ pub(crate) fn run(
             }
         }
         let mut plan = policy.decide(&constraints.get(), now, &mut rng);
-        let is_final = matches!(plan.explanation.blocked, None | Some(Block::TooLittle | Block::NoBundles));
-        if is_final || !plan.splits.is_empty() || cycles == MAX_CYCLES {
+        let is_waiting = matches!(plan.explanation.blocked, Some(Block::HitCount | Block::CoolingDown));
+        if !is_waiting || !plan.splits.is_empty() || cycles == MAX_CYCLES {
             name_destinations(&mut plan, &mut *policy, &constraints, now, &mut rng);
             return DryRun { policy: profile.name.clone(), cycles, plan };
         }

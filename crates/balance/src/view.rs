@@ -15,7 +15,7 @@ pub struct ManagerStatus {
     pub effective: String,
     /// The shedding policy, such as `threshold` or `transfer-shedder`.
     pub policy: String,
-    /// Why the effective manager differs from the configured one.
+    /// Why the effective manager or one of its strategies differs from the configured one.
     pub warning: Option<String>,
 }
 

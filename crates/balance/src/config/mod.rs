@@ -106,6 +106,7 @@ impl ManagerConfig {
         {
             (sheds, warning) = (false, Some(format!("{error}; shedding is off")));
         }
+        let warning = warning.or_else(|| validate(&settings, &registry).err().map(|error| error.to_string()));
         let mut policy = policy_settings(&settings);
         if kind == ManagerKind::Plerion && !sheds {
             // This policy splits only in order to move the parts.

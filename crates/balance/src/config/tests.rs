@@ -93,6 +93,7 @@ fn unknown_strategies_are_reported_and_shed_nothing() {
         let config = config(&[(key, value)]);
         let error = validate(&config.settings, &config.registry).unwrap_err().to_string();
         assert!(error.contains(key) && error.contains(value), "{error}");
+        assert!(config.status().warning.unwrap().contains(value));
         assert_eq!(config.sheds, sheds, "{key}");
     }
     assert!(config(&[("loadBalancerLoadSheddingStrategy", TRANSFER_SHEDDER)]).sheds);

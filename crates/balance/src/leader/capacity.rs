@@ -15,8 +15,8 @@ const MEAN_UTILIZATION: f64 = 0.25;
 const MIN_SPEED_KBIT: f64 = 4_000.0;
 /// Less traffic than this counts as none.
 const IDLE_KBIT: f64 = 32.0;
-/// The guess is revised once traffic has been this many times its basis for this many samples. A revision restarts
-/// the policy, so a pause between two bursts must not cause one.
+/// The guess is revised once traffic has been this many times its basis for this many samples. A pause between two
+/// bursts must not cause a revision.
 const GROWTH: (f64, u32) = (3.0, 2);
 const DECLINE: (f64, u32) = (0.25, 600);
 
@@ -41,6 +41,10 @@ impl AssumedCapacity {
 
     pub(super) fn kbit(&self) -> f64 {
         self.speed_kbit
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.basis_kbit <= IDLE_KBIT
     }
 
     pub(super) fn is_exceeded_by(&self, traffic: f64) -> bool {

@@ -87,12 +87,17 @@ impl Term {
         self.samples.retain_registered(model);
         self.load_topics.expire(model, now.monotonic);
         self.trace.push(self.load(model, now));
+        let was_idle = self.capacity.is_idle();
         if self.log.running().next().is_none()
             && let Some(traffic) = self.samples.traffic_without_limit(model)
             && self.capacity.follow(traffic, model.active().len())
         {
-            // The policy's statistics are shares of the former capacity.
-            model.restart_policy(now.wall_ms);
+            // No cycle may compare a broker at the new speed with one at the old.
+            self.samples.settle();
+            if was_idle {
+                // What the policy learnt of an idle cluster would only delay its first plan.
+                model.restart_policy(now.wall_ms);
+            }
         }
     }
 

@@ -120,7 +120,7 @@ fn skew_is_evened_out_once_at_any_scale_when_link_speed_is_unknown() {
 #[test]
 fn bursts_restart_the_policy_only_once() {
     let mut cluster = Cluster::new(&[PLERION], 0.0);
-    for rate in [100.0, 0.0, 200.0, 0.0, 100.0] {
+    for rate in [100.0, 0.0, 900.0, 0.0, 100.0] {
         cluster.rate = rate;
         (0..60).for_each(|_| cluster.advance(&BROKERS));
     }
