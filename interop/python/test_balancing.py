@@ -4,7 +4,6 @@ import json
 
 import pytest
 import requests
-
 from broker import eventually
 from cluster import Cluster
 from conftest import connected

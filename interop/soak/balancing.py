@@ -1,5 +1,8 @@
 """Load balancing while its leader dies or pauses, and while the load manager is switched."""
 
+# The soak harness has no type annotations.
+# mypy: allow-untyped-calls
+
 import argparse
 import collections
 import re
@@ -8,7 +11,6 @@ import time
 from collections.abc import Callable
 
 import requests
-
 from cluster import Broker, Cluster, Engines
 from work import SESSION, at_work, judge
 
@@ -84,7 +86,7 @@ def switch(cluster: Cluster, manager: str) -> float:
     """Sets the load manager and returns the seconds until every broker runs it."""
 
     def selections(broker: Broker) -> int:
-        return broker.log.read_text().count("load_manager_selected")
+        return len(re.findall("load_manager_selected", broker.log.read_text()))
 
     before, began = {broker: selections(broker) for broker in cluster.brokers}, time.monotonic()
     configure(cluster.brokers[0], "loadManagerClassName", manager)

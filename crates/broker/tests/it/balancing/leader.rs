@@ -4,8 +4,6 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, OnceLock};
 
 use futures::FutureExt;
-use futures::future::BoxFuture;
-use plerion_balance::sampling::{Counters, KeyReading, LoadSource, Reading};
 use plerion_balance::view::Outcome;
 use plerion_ledger::memory;
 use plerion_metadata::{Call, Expect, Fate, MemoryStore, MetadataStore};
@@ -15,9 +13,9 @@ use plerion_placement::modular::LoadData;
 use plerion_placement::modular::place::{Placement, PlacementRequest};
 use plerion_placement::modular::shed::Shedder;
 use plerion_placement::{BrokerId, Registry, Selection, Settings};
-use tokio::time::Instant;
 
 use super::support::{actions, balancer, eventually, leader, owned, set, settings, skew};
+use super::traffic::add_steady_load;
 use crate::members::{run, stop};
 use crate::support::World;
 
@@ -53,20 +51,6 @@ impl Placement for Evacuate {
     }
 }
 
-/// A second load source, with a message per microsecond in each of these bundles.
-struct Steady(Vec<String>, Instant);
-
-impl LoadSource for Steady {
-    fn read(&self) -> BoxFuture<'_, Option<Reading>> {
-        let counters = Counters { messages_in: self.1.elapsed().as_micros() as u64, ..Counters::default() };
-        let bundles =
-            self.0.iter().zip(0..).map(|(bundle, id)| {
-                (bundle.as_str().into(), vec![KeyReading { id, counters, ..KeyReading::default() }])
-            });
-        std::future::ready(Some(Reading { bundles: bundles.collect(), ..Reading::default() })).boxed()
-    }
-}
-
 /// Starts three brokers, with eight busy bundles on the source. `fate` also gets the index of the calling broker.
 async fn start(
     store: &MemoryStore,
@@ -93,9 +77,7 @@ async fn start(
     }
     members[OLD_LEADER].handle().cordon(true).unwrap();
     skew(&members[SOURCE]).await;
-    let all =
-        eventually("the source serves", async || Some(owned(&members[SOURCE])).filter(|all| all.len() == 8)).await;
-    balancer(&members[SOURCE]).add_source(Arc::new(Steady(all.into_iter().collect(), Instant::now())));
+    add_steady_load(&members[SOURCE]);
     source.set(members[SOURCE].handle().broker_id().into()).unwrap();
     let destination = Some(members[DESTINATION].handle().broker_id().into());
     let is_planned = async || {

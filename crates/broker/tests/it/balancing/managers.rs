@@ -10,7 +10,7 @@ use plerion_wire::{MessageMetadata, Payload};
 use serde_json::Value;
 
 use super::support::{actions, balancer, eventually, first_success, leader, owned, set, settings, skew, stored};
-use super::traffic::Traffic;
+use super::traffic::{Traffic, add_steady_load};
 use crate::members::{run_with, stop};
 use crate::support::{World, subscription};
 
@@ -30,6 +30,10 @@ fn sheds_and_splits(changes: &[(&str, &str)], policy: &str, split_reason: &str) 
         let traffic = Traffic::new(&members).await;
         let steering = async {
             set(&members, "loadBalancerSheddingEnabled", "true");
+            if policy == "plerion" {
+                // It would rightly take the producers of a busy machine for bursts, and wait.
+                members.iter().for_each(add_steady_load);
+            }
             let moved = first_success(leader, ActionKind::Move).await;
             assert_eq!((&*moved.policy, &*moved.from), (policy, &*source.handle().broker_id()));
             set(&members, "loadBalancerSheddingEnabled", "false");

@@ -1,13 +1,18 @@
-//! Producers that follow their topics from broker to broker.
+//! Producers that follow their topics from broker to broker, and a synthetic load source.
 
 use std::cell::Cell;
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
+use plerion_balance::sampling::{Counters, KeyReading, LoadSource, Reading};
+use plerion_broker::{BundleName, Handle};
 use plerion_test_client::{Client, Error, Outgoing, Type};
 use plerion_wire::proto::CommandProducer;
 use plerion_wire::proto::command_subscribe::SubType;
+use tokio::time::Instant;
 
+use super::support::{balancer, namespace};
 use crate::support::{World, name, producer, subscription};
 
 const TOPICS: usize = 16;
@@ -84,4 +89,26 @@ impl<'a> Traffic<'a> {
             tokio::time::sleep(PUBLISH_INTERVAL).await;
         }
     }
+}
+
+/// A second load source: 64 evenly spread keys of 1 MB/s each, however busy the machine is.
+struct Steady(Handle, Instant);
+
+impl LoadSource for Steady {
+    fn read(&self) -> BoxFuture<'_, Option<Reading>> {
+        Box::pin(async {
+            let bundles = self.0.bundles(&namespace()).await.ok()?;
+            let bytes_in = self.1.elapsed().as_micros() as u64;
+            let counters = Counters { bytes_in, messages_in: bytes_in / 10_000, ..Counters::default() };
+            let key = |id: u32| KeyReading { id: id.into(), hash: (id << 26) + 1, counters, ..KeyReading::default() };
+            let read = |bundle: &BundleName| {
+                (bundle.to_string().into(), (0..64).map(key).filter(|key| bundle.range.contains(key.hash)).collect())
+            };
+            Some(Reading { bundles: bundles.iter().map(read).collect(), ..Reading::default() })
+        })
+    }
+}
+
+pub(super) fn add_steady_load(member: &World) {
+    balancer(member).add_source(Arc::new(Steady(member.handle(), Instant::now())));
 }
