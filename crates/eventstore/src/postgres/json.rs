@@ -6,13 +6,30 @@ use plerion_evento_wire::typed::Object;
 use crate::Error;
 
 pub(super) fn format(message: &Bytes) -> Result<String, Error> {
-    match Object::decode(message).and_then(|object| object.to_json()) {
-        Ok(value) => Ok(value.to_string()),
-        Err(error) => Err(Error::Invalid(format!("failed to convert message to JSON: {error}"))),
-    }
+    let invalid = |problem: String| Error::Invalid(format!("failed to convert message to JSON: {problem}"));
+    let value = Object::decode(message).and_then(|object| object.to_json());
+    let text = value.map_err(|error| invalid(error.to_string()))?.to_string();
+    // The JSON parser accepts less nesting than the CBOR one, and an unreadable event would stall every consumer.
+    serde_json::from_str::<serde_json::Value>(&text).map_err(|error| invalid(error.to_string()))?;
+    Ok(text)
 }
 
 pub(super) fn parse(text: &str) -> Result<Object, String> {
     let value = serde_json::from_str(text).map_err(|error| error.to_string())?;
     Object::from_json(&value).map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn message_too_deep_to_read_back_is_rejected() {
+        let nested =
+            |depth: usize| Object::from_json(&(0..depth).fold(json!(0), |inner, _| json!(["a.B", inner]))).unwrap();
+        assert_eq!(parse(&format(nested(127).bytes()).unwrap()), Ok(nested(127)));
+        assert!(matches!(format(nested(128).bytes()), Err(Error::Invalid(_))));
+    }
 }
