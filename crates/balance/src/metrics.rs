@@ -58,9 +58,9 @@ fn log(action: &Action) {
     }
     match (action.kind, action.outcome) {
         (ActionKind::Move, Outcome::Succeeded) => emit!(info, "bundle_moved", "moved bundle"),
-        (ActionKind::Split, Outcome::Succeeded) => emit!(info, "bundle_split", "split bundle"),
-        (_, Outcome::Skipped) => emit!(debug, "bundle_action_skipped", "skipped planned action"),
-        (ActionKind::Move, _) => emit!(warn, "bundle_move_failed", "failed to move bundle"),
-        (ActionKind::Split, _) => emit!(warn, "bundle_split_failed", "failed to split bundle"),
+        (ActionKind::Split, Outcome::Succeeded) => emit!(info, "planned_split_done", "split bundle"),
+        (_, Outcome::Skipped) => emit!(debug, "planned_action_skipped", "skipped planned action"),
+        (ActionKind::Move, _) => emit!(warn, "planned_move_failed", "failed to move bundle"),
+        (ActionKind::Split, _) => emit!(warn, "planned_split_failed", "failed to split bundle"),
     }
 }
