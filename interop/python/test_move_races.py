@@ -6,7 +6,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pulsar
 import pytest
-
 from cluster import Cluster
 from test_compaction import compact
 
