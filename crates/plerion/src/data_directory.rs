@@ -204,10 +204,18 @@ fn delete_everything(path: &Path) -> io::Result<()> {
         if [LOCK, WIPE, LOST_AND_FOUND].iter().any(|kept| name == *kept) {
             continue;
         }
-        if entry.file_type()?.is_dir() { fs::remove_dir_all(entry.path())? } else { fs::remove_file(entry.path())? }
+        if entry.file_type()?.is_dir() { remove_directory(&entry.path())? } else { fs::remove_file(entry.path())? }
     }
     sync(path)?;
     fs::remove_file(path.join(WIPE))
+}
+
+/// Removes a directory with its contents. A mount point is only emptied.
+fn remove_directory(path: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(path) {
+        Err(error) if error.kind() == io::ErrorKind::ResourceBusy && fs::read_dir(path)?.next().is_none() => sync(path),
+        outcome => outcome,
+    }
 }
 
 /// Makes what happened to the directory's entries durable.
