@@ -19,6 +19,8 @@ pub struct Stores {
     metadata: SharedMetadataStore,
     ledgers: Ledgers,
     accepted_generation: Option<u64>,
+    /// Whether the contents were checked already. An embedded store cannot be inspected again once it is open.
+    is_adopted: bool,
 }
 
 /// The binding record with its version, which is `None` if it is not stored yet.
@@ -27,7 +29,7 @@ type Versioned = (State, Option<Stat>);
 impl Stores {
     /// Pairs two stores. `accepted_generation` permits the one [`Mismatch::MetadataOlder`] with that generation.
     pub fn new(metadata: SharedMetadataStore, ledgers: Ledgers, accepted_generation: Option<u64>) -> Self {
-        Self { metadata, ledgers, accepted_generation }
+        Self { metadata, ledgers, accepted_generation, is_adopted: false }
     }
 
     /// Checks the stores without writing. `cluster` is the identity in the metadata, if it has one.
@@ -44,7 +46,7 @@ impl Stores {
     /// [`Error::Mismatch`] before any write, or the failure of a store.
     pub async fn bind(self, cluster: String) -> Result<Binding, Error> {
         let revision_base = self.advance(&cluster, None).await?;
-        Ok(Binding { stores: Self { accepted_generation: None, ..self }, cluster, revision_base })
+        Ok(Binding { stores: Self { accepted_generation: None, is_adopted: true, ..self }, cluster, revision_base })
     }
 
     async fn read(&self) -> Result<Versioned, Error> {
@@ -101,7 +103,7 @@ impl Stores {
             );
         }
         state.check(self.ledgers.kind(), stamp.as_ref())?;
-        if stamp.is_none() {
+        if stamp.is_none() && !self.is_adopted {
             let inventory = Inventory::read(&*self.metadata).await?;
             if stat.is_none() {
                 // Reveals a copy that was made before the binding record existed.
@@ -189,7 +191,10 @@ impl Binding {
     }
 
     /// Runs `work`, advancing the generation periodically and once more when it ends.
-    pub async fn maintain<T>(&self, work: impl Future<Output = T>) -> T {
+    ///
+    /// # Errors
+    /// [`Error::Mismatch`] if a store is replaced meanwhile. `work` is then dropped, and the process must exit.
+    pub async fn maintain<T>(&self, work: impl Future<Output = T>) -> Result<T, Error> {
         let (stop, mut stopped) = tokio::sync::oneshot::channel::<()>();
         let (finish, finished) = tokio::sync::oneshot::channel::<()>();
         // One loop makes every write, so that the final stamp cannot overtake a periodic one.
@@ -198,6 +203,9 @@ impl Binding {
             while !is_last {
                 is_last = tokio::time::timeout(ADVANCE_INTERVAL, &mut stopped).await.is_ok();
                 if let Err(error) = self.advance().await {
+                    if matches!(error, Error::Mismatch(_)) && !is_last {
+                        return error;
+                    }
                     tracing::warn!(event = "store_binding_failed", %error, "failed to advance the store generation");
                 }
             }
@@ -211,8 +219,8 @@ impl Binding {
             output
         };
         tokio::select! {
-            output = work => output,
-            never = advance => never,
+            output = work => Ok(output),
+            mismatch = advance => Err(mismatch),
         }
     }
 }

@@ -77,5 +77,5 @@ async fn serve(settings: Settings, policies: Arc<Registry>) -> Result<(), Failur
         policies,
         figures: vec![figures],
     };
-    binding.maintain(Box::pin(server.run(shutdown))).await
+    binding.maintain(Box::pin(server.run(shutdown))).await?
 }

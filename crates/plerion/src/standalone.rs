@@ -73,7 +73,7 @@ async fn serve(data: &DataDirectory, settings: Settings, brokers: u16, policies:
         };
         running.push(server.run(Shutdown::listen()?));
     }
-    binding.maintain(futures::future::try_join_all(running)).await?;
+    binding.maintain(futures::future::try_join_all(running)).await??;
     metadata.close().await;
     Ok(())
 }

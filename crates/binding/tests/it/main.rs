@@ -46,7 +46,8 @@ async fn refusal(metadata: &Store, tree: &Store, accept: Option<u64>) -> Mismatc
 async fn missing_or_older_half_is_refused_without_a_write() {
     let (metadata, tree) = (empty(), empty());
     let binding = bind(&metadata, &tree, None).await.unwrap();
-    let (old_metadata, old_tree) = binding.maintain(async { (copy(&metadata).await, copy(&tree).await) }).await;
+    let (old_metadata, old_tree) =
+        binding.maintain(async { (copy(&metadata).await, copy(&tree).await) }).await.unwrap();
     assert_eq!(refusal(&metadata, &empty(), None).await, Mismatch::LedgersMissing);
     assert_eq!(refusal(&metadata, &old_tree, None).await, Mismatch::LedgersOlder);
     assert!(matches!(refusal(&old_metadata, &tree, None).await, Mismatch::MetadataOlder { generation: 2, .. }));
@@ -140,4 +141,15 @@ async fn pulsar_root_is_refused_unless_plerion_marked_it() {
         touch(&store, "/plerion/identity").await;
         reject_pulsar_root(&*store).await.unwrap();
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn rollback_under_a_running_broker_stops_it() {
+    let (metadata, tree) = (empty(), empty());
+    let binding = bind(&metadata, &tree, None).await.unwrap();
+    let backup = metadata.get("/plerion/binding").await.unwrap().unwrap().value;
+    binding.advance().await.unwrap();
+    metadata.put("/plerion/binding", backup, Expect::Any, PutOptions::PERSISTENT).await.unwrap();
+    let outcome = binding.maintain(tokio::time::sleep(Duration::from_secs(90))).await;
+    assert!(matches!(outcome, Err(Error::Mismatch(Mismatch::MetadataOlder { .. }))));
 }
