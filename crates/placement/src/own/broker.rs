@@ -34,6 +34,9 @@ pub(super) struct Broker {
     pub(super) watched: u32,
     /// How its use wavers.
     pub(super) strides: Strides,
+    /// By how much its bundles' smoothed utilisation changed at the latest report.
+    #[serde(default)]
+    pub(super) last_change: f64,
     /// What its processors told of the cost of messages.
     pub(super) meter: Meter,
 }
@@ -55,6 +58,7 @@ impl Broker {
             more: 0.0,
             watched: 0,
             strides: Strides::default(),
+            last_change: 0.0,
             meter: Meter::default(),
         }
     }

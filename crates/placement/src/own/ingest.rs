@@ -21,7 +21,8 @@ impl OwnBalancer {
         let sum = |of: fn(&OwnBundle) -> f32| report.bundles.iter().map(|bundle| f64::from(of(bundle))).sum::<f64>();
         let bandwidth = [sum(|bundle| bundle.throughput_in), sum(|bundle| bundle.throughput_out)].map(|sum| sum * KBIT);
         let by_bundles = [bandwidth[0], bandwidth[1], sum(|bundle| bundle.memory) * MB];
-        let mut wavered = broker.take_usage(report.host, report.own, by_bundles);
+        let foreign_change = broker.take_usage(report.host, report.own, by_bundles);
+        let mut wavered = foreign_change;
         let limits = broker.limits();
         let at = seconds(report.at);
         let (mut news, mut surging) = (0.0, Sum::default());
@@ -64,6 +65,8 @@ impl OwnBalancer {
             self.wavering.add(flicker / sizes, present);
         }
         let broker = &mut self.brokers[index as usize];
+        let change = wavered - foreign_change;
+        self.jitter.add(std::mem::replace(&mut broker.last_change, change), change, present);
         broker.strides.add(wavered);
         broker.strides.close(at, self.swell);
         if now.saturating_sub(broker.news) > NEWS {

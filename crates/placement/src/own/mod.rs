@@ -16,6 +16,7 @@ mod forecast;
 mod history;
 mod ingest;
 mod input;
+mod jitter;
 mod names;
 mod parts;
 mod payoff;
@@ -39,6 +40,7 @@ use self::budget::MoveLog;
 use self::churn::Churn;
 use self::excursion::Excursions;
 use self::history::History;
+use self::jitter::Jitter;
 use self::names::{Key, Names};
 use self::payoff::Payoff;
 use self::place::Placing;
@@ -82,6 +84,7 @@ pub struct OwnBalancer {
     excursions: Excursions,
     surges: Surges,
     wavering: Wavering,
+    jitter: Jitter,
     history: History,
     churn: Churn,
     payoff: Payoff,

@@ -8,6 +8,7 @@ use super::budget::MoveLog;
 use super::churn::Churn;
 use super::excursion::Excursions;
 use super::history::History;
+use super::jitter::Jitter;
 use super::names::Key;
 use super::payoff::Payoff;
 use super::slot::{Slot, Traffic};
@@ -44,6 +45,7 @@ struct TrackRecord {
     latest_frame: u32,
     searched_frame: u32,
     total_size: f64,
+    jitter: Jitter,
     churn: Churn,
     payoff: Payoff,
     move_log: MoveLog,
@@ -126,6 +128,7 @@ pub(super) fn write(balancer: &OwnBalancer) -> Vec<u8> {
             latest_frame: balancer.latest_frame,
             searched_frame: balancer.searched_frame,
             total_size: balancer.total_size,
+            jitter: balancer.jitter,
             churn: balancer.churn,
             payoff: balancer.payoff.clone(),
             move_log: balancer.move_log.clone(),
@@ -201,6 +204,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<OwnBalancer, Unreadable> {
         latest_frame: past.latest_frame,
         searched_frame: past.searched_frame,
         total_size: past.total_size,
+        jitter: past.jitter,
         churn: past.churn,
         payoff: past.payoff,
         move_log: past.move_log,

@@ -26,6 +26,10 @@ const WITH_NEWS: f64 = 0.5;
 /// Deviation to reckon with before any was measured, as a share of the lower bound.
 const UNMEASURED: f64 = 0.065;
 
+/// Least deviation under jitter, as a share of the lower bound. Without it, the small error of one plan would become
+/// significant minutes later and cause another.
+const MIN_JITTER: f64 = 0.015;
+
 /// Use that is away from its mean by more deviations than this has another mean.
 const DRIFTED: f64 = 5.0;
 
@@ -140,7 +144,8 @@ impl OwnBalancer {
         let watched = counted().map(|(_, broker)| broker.watched).filter(|since| *since > 0).min().unwrap_or(u32::MAX);
         let strides = counted().map(|(index, broker)| (&broker.strides, weights[index]));
         self.wavering.learn(strides, &levels, f64::from(seconds(now).saturating_sub(watched)));
-        let deviations: Vec<Option<f64>> = weights.iter().map(|weight| self.wavering.deviation(*weight)).collect();
+        let deviations: Vec<Option<f64>> =
+            weights.iter().map(|weight| self.jitter.deviation().or_else(|| self.wavering.deviation(*weight))).collect();
         let count = counted().count().max(1) as f64;
         let mean: [f64; RESOURCES] = std::array::from_fn(|r| drift.iter().map(|drift| drift[r]).sum::<f64>() / count);
         // The mean wavers as well, which is all that a broker without bundles differs by.
@@ -165,6 +170,9 @@ impl OwnBalancer {
     /// By how much the mean use of a host may be off by chance.
     fn left_in_mean(&self, host: u32, deviation: Option<f64>, bound: f64, now: i64) -> f64 {
         let watched = seconds(now).saturating_sub(self.brokers[host as usize].watched);
+        if let Some(deviation) = self.jitter.deviation_of_mean(watched) {
+            return deviation.max(MIN_JITTER * bound);
+        }
         let left = self.wavering.left_in_mean(watched);
         deviation.map_or(UNMEASURED * bound, |deviation| deviation * left)
     }

@@ -468,3 +468,18 @@ fn idle_bundles_are_spread_when_reports_arrive_between_placements() {
     }
     assert_eq!(owners.len(), 3);
 }
+
+#[test]
+fn jitter_moves_nothing_and_does_not_hide_an_empty_broker() {
+    let mut cluster = Cluster::new(3, names("t/n", 36).into_iter().enumerate().map(|(i, name)| (name, i % 3, 0.02)));
+    let mut rng = StdRng::seed_from_u64(1);
+    let mut moves_in_a_second = |cluster: &mut Cluster| {
+        cluster.bundles.values_mut().for_each(|(_, load)| *load = rng.random_range(0.015..0.025));
+        cluster.watch(1);
+        cluster.decide().moves.len()
+    };
+    assert!((0..100).all(|_| moves_in_a_second(&mut cluster) == 0));
+    cluster.brokers.push("b3:1".into());
+    cluster.leader.broker_joined(&cluster.brokers[3], &BrokerInfo::default(), cluster.now);
+    assert_eq!((0..5).map(|_| moves_in_a_second(&mut cluster)).sum::<usize>(), 9);
+}
