@@ -1,5 +1,7 @@
 //! The bus as part of the binary: when it starts, and what it exposes.
 
+mod system;
+
 use std::net::TcpListener;
 
 use tempfile::TempDir;

@@ -1,0 +1,194 @@
+//! Caller, server and handler processes, the links between them, and their faults.
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use plerion_bus_client::Uuid;
+use plerion_bus_client::wire::Message;
+use tokio::net::UnixStream;
+
+use super::failpoint::{Failpoints, SOCKET, Step};
+use super::services::{self, EFFECTS, INDETERMINATE};
+use crate::bus::system::support::{Link, LinkState, Process, Server};
+
+/// How long a stopped process or stalled link stays so.
+const PAUSE: Duration = Duration::from_millis(20);
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Party {
+    Caller,
+    Handler,
+    Server,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Fault {
+    None,
+    /// SIGKILL and a restart under the same name.
+    Kill(Party),
+    /// SIGSTOP, then SIGCONT.
+    Stop(Party),
+    /// All connections of the party close.
+    Cut(Party),
+    StalledLinks,
+    HalfOpenLinks,
+}
+
+pub(super) struct System {
+    caller: Process,
+    handler: Process,
+    pub(super) server: Server,
+    /// The caller's and the handler's.
+    links: [Arc<Link>; 2],
+    failpoints: Failpoints,
+    /// Every response that a caller has received.
+    pub(super) responses: HashMap<Uuid, String>,
+}
+
+impl System {
+    pub(super) async fn start() -> Self {
+        let server = Server::start_with(&["correlation-check-interval=50ms"], |command, directory| {
+            command.env("PLERION_BUS_FAILPOINTS", directory.join(SOCKET));
+        })
+        .await;
+        let link = |step| {
+            let directory = server.directory().to_owned();
+            Link::tapped(&server, Box::new(move |body| Box::pin(hold_in_transit(step, body, directory.clone()))))
+        };
+        let links = [link(Step::Written).await, link(Step::HandedOver).await];
+        Self {
+            failpoints: Failpoints::listen(server.directory()),
+            caller: services::spawn("caller", links[0].address, server.directory()),
+            handler: services::spawn("handler", links[1].address, server.directory()),
+            server,
+            links,
+            responses: HashMap::new(),
+        }
+    }
+
+    /// Sends requests and returns those whose outcome is indeterminate.
+    pub(super) async fn call(&mut self, ids: &[Uuid]) -> Vec<Uuid> {
+        self.submit(ids);
+        self.collect(ids.len()).await
+    }
+
+    /// Like [`Self::call`], with `fault` injected while the marked request is at `step`.
+    pub(super) async fn call_with_fault(&mut self, ids: &[Uuid], step: Step, fault: Fault) -> Vec<Uuid> {
+        let marked = *ids.iter().find(|id| step.marks(**id)).unwrap();
+        self.submit(ids);
+        if step == Step::Buffered {
+            let _held = self.failpoints.reached(Step::Effect, marked).await;
+            self.server.await_metric("evento_server_connections", 2).await;
+            self.links[0].set(LinkState::Stalled);
+            self.links[0].cut();
+            self.server.await_metric("evento_server_connections", 1).await;
+        }
+        let held = self.failpoints.reached(step, marked).await;
+        self.inject(fault, held).await;
+        self.links.iter().for_each(|link| link.set(LinkState::Up));
+        if fault == Fault::Kill(Party::Caller) {
+            self.submit(ids);
+        }
+        self.collect(ids.len()).await
+    }
+
+    /// Returns the response that belongs to each effect; fails if a request had two effects.
+    pub(super) fn effects(&self) -> HashMap<Uuid, String> {
+        let mut effects = HashMap::new();
+        for (id, response) in std::fs::read_to_string(self.server.directory().join(EFFECTS)).unwrap().lines().map(parse)
+        {
+            assert!(effects.insert(id, response.to_owned()).is_none(), "{id} ran twice");
+        }
+        effects
+    }
+
+    pub(super) async fn kill(&mut self, party: Party) {
+        if party != Party::Server {
+            self.process(party).kill();
+        }
+        self.cut(party);
+        match party {
+            Party::Server => self.server.restart().await,
+            Party::Handler => self.handler = services::spawn("handler", self.links[1].address, self.server.directory()),
+            Party::Caller => {
+                while let Some(line) = self.caller.read_line().await {
+                    self.record(&line);
+                }
+                self.caller = services::spawn("caller", self.links[0].address, self.server.directory());
+            }
+        }
+    }
+
+    async fn inject(&mut self, fault: Fault, held: UnixStream) {
+        match fault {
+            Fault::None => {}
+            Fault::Kill(party) => self.kill(party).await,
+            Fault::Cut(party) => self.cut(party),
+            Fault::HalfOpenLinks => self.links.iter().for_each(|link| link.leave_half_open()),
+            Fault::StalledLinks => self.links.iter().for_each(|link| link.set(LinkState::Stalled)),
+            Fault::Stop(party) => self.process(party).signal("STOP"),
+        }
+        drop(held);
+        if matches!(fault, Fault::Stop(_) | Fault::StalledLinks) {
+            tokio::time::sleep(PAUSE).await;
+        }
+        if let Fault::Stop(party) = fault {
+            self.process(party).signal("CONT");
+        }
+    }
+
+    fn cut(&self, party: Party) {
+        match party {
+            Party::Caller => self.links[0].cut(),
+            Party::Handler => self.links[1].cut(),
+            Party::Server => self.links.iter().for_each(|link| link.cut()),
+        }
+    }
+
+    fn process(&mut self, party: Party) -> &mut Process {
+        match party {
+            Party::Caller => &mut self.caller,
+            Party::Handler => &mut self.handler,
+            Party::Server => &mut self.server.process,
+        }
+    }
+
+    fn submit(&mut self, ids: &[Uuid]) {
+        self.caller.write(&ids.iter().map(|id| id.to_string() + "\n").collect::<String>());
+    }
+
+    async fn collect(&mut self, count: usize) -> Vec<Uuid> {
+        let mut indeterminate = Vec::new();
+        for _ in 0..count {
+            let line = self.caller.read_line().await.expect("the caller is running");
+            indeterminate.extend(self.record(&line));
+        }
+        indeterminate
+    }
+
+    /// Checks a result against earlier ones; returns its ID if it is indeterminate.
+    fn record(&mut self, line: &str) -> Option<Uuid> {
+        let (id, result) = parse(line);
+        match self.responses.get(&id) {
+            Some(earlier) => assert_eq!(result, earlier, "the response to {id} changed"),
+            None if result == INDETERMINATE => return Some(id),
+            None => drop(self.responses.insert(id, result.into())),
+        }
+        None
+    }
+}
+
+async fn hold_in_transit(step: Step, body: Bytes, directory: PathBuf) {
+    let id = Message::decode(&body).unwrap().correlation_id();
+    if step.marks(id) {
+        step.hold(id, &directory).await;
+    }
+}
+
+fn parse(line: &str) -> (Uuid, &str) {
+    let parsed = line.trim_end().split_once(' ').and_then(|(id, result)| Some((id.parse().ok()?, result)));
+    parsed.unwrap_or_else(|| panic!("unexpected line: {line}"))
+}

@@ -1,0 +1,10 @@
+//! The server bus of the running binary, seen from its sockets.
+#![allow(clippy::unwrap_used, clippy::print_stderr)]
+
+mod bad_input;
+mod clients;
+mod faults;
+mod reconnects;
+mod replay;
+mod support;
+mod tools;

@@ -1,0 +1,51 @@
+//! A child process with line-based input and output.
+
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Child, Command, Stdio};
+
+use tokio::sync::mpsc;
+
+use super::within;
+
+/// Killed on drop.
+pub(crate) struct Process {
+    child: Child,
+    stderr: mpsc::UnboundedReceiver<String>,
+}
+
+impl Process {
+    pub(crate) fn spawn(command: &mut Command) -> Self {
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+        let lines = BufReader::new(child.stderr.take().unwrap()).lines();
+        let (sender, stderr) = mpsc::unbounded_channel();
+        std::thread::spawn(move || lines.map_while(Result::ok).try_for_each(|line| sender.send(line)));
+        Self { child, stderr }
+    }
+
+    pub(crate) fn write(&mut self, text: &str) {
+        self.child.stdin.as_mut().unwrap().write_all(text.as_bytes()).unwrap();
+    }
+
+    /// Returns the next line of standard error, or `None` after the process has ended.
+    pub(crate) async fn read_line(&mut self) -> Option<String> {
+        within("output of a child process", self.stderr.recv()).await
+    }
+
+    pub(crate) fn signal(&self, name: &str) {
+        assert!(Command::new("kill").args(["-s", name, &self.child.id().to_string()]).status().unwrap().success());
+    }
+
+    pub(crate) fn kill(&mut self) {
+        let _ = self.child.kill().and_then(|()| self.child.wait());
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.kill();
+        if std::thread::panicking() {
+            let unread: Vec<_> = std::iter::from_fn(|| self.stderr.try_recv().ok()).collect();
+            eprintln!("{}", unread[unread.len().saturating_sub(20)..].join("\n"));
+        }
+    }
+}
