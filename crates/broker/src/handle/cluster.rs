@@ -60,7 +60,7 @@ impl Handle {
         match self.core().cluster.get() {
             Some(cluster) => cluster.addresses(self.core(), &broker.into(), None).await,
             None if *broker == *self.broker_id() => Ok(self.addresses()),
-            None => Err(Failure::no_topic(format!("There is no broker {broker}"))),
+            None => Err(Failure::no_topic(format!("Broker {broker} not found"))),
         }
     }
 
@@ -110,7 +110,7 @@ impl Handle {
                 (None, None) => return Ok(()),
                 (Some(owner), Some(to)) if owner == to && is_retry => return Ok(()),
                 (Some(owner), Some(to)) if owner == to => {
-                    let why = format!("{unit} is served by {to} already: it cannot be transferred to the same broker");
+                    let why = format!("{unit} is already owned by {to} and cannot be transferred to the same broker");
                     return Err(Failure { conflict: Some(Conflict::Busy), ..Failure::not_allowed(why) });
                 }
                 // Nobody has to give it up.
@@ -208,7 +208,7 @@ impl Handle {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                return Err(Failure::not_ready(format!("{bundle} is not split in time")));
+                return Err(Failure::not_ready(format!("Splitting {bundle} timed out")));
             }
             // Something else was being done with it.
             if asked.elapsed() > MOVE {
@@ -227,7 +227,7 @@ impl Handle {
     pub async fn ask(&self, broker: &str, request: PeerRequest) -> Result<PeerAnswer, Failure> {
         match self.core().cluster.get() {
             Some(cluster) => cluster.ask(broker, request).await,
-            None => Err(Failure::no_topic(format!("There is no broker {broker}"))),
+            None => Err(Failure::no_topic(format!("Broker {broker} not found"))),
         }
     }
 
@@ -271,7 +271,7 @@ impl Handle {
     /// [`Failure`] for a broker without others.
     pub fn cordon(&self, cordoned: bool) -> Result<(), Failure> {
         match self.core().cluster.get() {
-            None => Err(Failure::not_allowed("There is no other broker that could take its bundles")),
+            None => Err(Failure::not_allowed("No other broker is available to take over the bundles")),
             Some(cluster) => {
                 cluster.cordon(cordoned);
                 Ok(())
@@ -281,7 +281,7 @@ impl Handle {
 }
 
 fn led(bundle: &BundleName) -> Failure {
-    Failure::not_allowed(format!("{bundle} is served by the leader, as all of its namespace"))
+    Failure::not_allowed(format!("{bundle} is in the system namespace, which the leader always owns"))
 }
 
 fn inactive() -> Failure {

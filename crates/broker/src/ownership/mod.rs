@@ -118,7 +118,7 @@ impl Cluster {
                 Err(HandleError::Lookup(LookupError::TimedOut { unit, .. })) => {
                     // The leader may be the one that is gone.
                     chooser = Chooser::Itself;
-                    Failure::not_ready(format!("No broker was available to own {name}: {unit} has no owner in time"))
+                    Failure::not_ready(format!("No broker was available to own {name}: assigning {unit} timed out"))
                 }
                 // The namespace has other bundles by now.
                 Err(error @ HandleError::Lookup(LookupError::Deleted(_))) => {
@@ -152,7 +152,7 @@ impl Cluster {
 
     async fn leader_by(&self, deadline: Instant) -> Result<Leading, Failure> {
         let leading = self.leadership.by(deadline).await;
-        leading.ok_or_else(|| Failure::not_ready("there is no leader, who would serve the topics of the cluster"))
+        leading.ok_or_else(|| Failure::not_ready("no leader is available to serve the system namespace"))
     }
 
     /// The addresses of the broker that serves a topic, for clients of `listener`.
@@ -325,7 +325,7 @@ impl Cluster {
     pub(crate) async fn ask(&self, broker: &str, request: PeerRequest) -> Result<PeerAnswer, Failure> {
         if *broker == *self.me {
             let responder = self.responder.get();
-            let responder = responder.ok_or_else(|| Failure::not_ready("the broker has no REST interface"))?;
+            let responder = responder.ok_or_else(|| Failure::not_ready("the broker's admin API is not running"))?;
             return Ok(responder(request).await);
         }
         self.question(broker, Question::Rest(request)).await
@@ -356,7 +356,7 @@ impl Cluster {
 
     async fn question(&self, broker: &str, question: Question) -> Result<PeerAnswer, Failure> {
         let (answer, answered) = oneshot::channel();
-        let lost = || Failure::not_ready(format!("the broker {broker} does not answer"));
+        let lost = || Failure::not_ready(format!("broker {broker} did not respond"));
         self.ask.send((broker.into(), question, answer)).map_err(|_| lost())?;
         let answered = tokio::time::timeout(ANSWER, answered).await;
         answered.ok().and_then(Result::ok).ok_or_else(lost)
