@@ -21,6 +21,16 @@ const MIN_DEFAULT_MOVES: usize = 120;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct MoveLog(VecDeque<(u32, usize)>);
 
+impl MoveLog {
+    /// Returns a move of the latest plan to the budget, because it was skipped or failed.
+    pub(super) fn refund(&mut self) {
+        if let Some((_, moves)) = self.0.back_mut() {
+            *moves = moves.saturating_sub(1);
+        }
+        self.0.pop_back_if(|(_, moves)| *moves == 0);
+    }
+}
+
 /// The state of the budget in one cycle.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Budget {

@@ -260,10 +260,12 @@ impl Balancer for OwnBalancer {
     }
 
     fn finished(&mut self, done: &Move, succeeded: bool, now: i64) {
-        if let (true, Some(slot), Some(&from)) = (succeeded, self.slot_of(&done.bundle), self.by_id.get(&done.from)) {
+        if let Some(&from) = self.by_id.get(&done.from) {
             if self.brokers[from as usize].drains {
                 self.payoff.cancel();
-            } else {
+            } else if !succeeded {
+                self.move_log.refund();
+            } else if let Some(slot) = self.slot_of(&done.bundle) {
                 self.payoff.record_move(slot, from, self.load_share(slot));
             }
         }

@@ -483,3 +483,15 @@ fn jitter_moves_nothing_and_does_not_hide_an_empty_broker() {
     cluster.leader.broker_joined(&cluster.brokers[3], &BrokerInfo::default(), cluster.now);
     assert_eq!((0..5).map(|_| moves_in_a_second(&mut cluster)).sum::<usize>(), 9);
 }
+
+#[test]
+fn skipped_moves_do_not_use_up_the_budget() {
+    let mut cluster = Cluster::new(2, names("t/n", 20).into_iter().map(|name| (name, 0, 0.04)));
+    cluster.constraints.settings.load_balancer_max_moves_per_hour = 10;
+    for _ in 0..2 {
+        cluster.watch(100);
+        let plan = cluster.decide();
+        assert_eq!(plan.moves.len(), 10);
+        plan.moves.iter().for_each(|skipped| cluster.leader.finished(skipped, false, cluster.now));
+    }
+}
