@@ -90,7 +90,11 @@ impl Bundle {
             }
             let mut flushed = Ok(());
             for bundle in &bundles {
-                flushed = flushed.and(bundle.state_log.flush().await);
+                let outcome = bundle.state_log.flush().await;
+                // A log that was closed cleanly has passed its cursors on, for example to the children of a split.
+                if !matches!(bundle.state_log.failure(), Some(plerion_managed_log::Error::Closed)) {
+                    flushed = flushed.and(outcome);
+                }
             }
             match flushed {
                 Ok(()) => context.ack_saves.done(&save, context.clock.monotonic()),
