@@ -17,8 +17,7 @@ TOPIC = "persistent://public/busy/t"
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     settings = {
-        "loadManagerClassName": "plerion",
-        "loadBalancerSheddingEnabled": "false",
+        "loadManagerClassName": "noop",
         "loadBalancerCycleIntervalMillis": 300,
         "loadBalancerReportUpdateMinIntervalMillis": 300,
     }
@@ -56,7 +55,7 @@ def test_dry_run_predicts_and_the_log_explains_a_move(cli, cluster):
 
     eventually(predicts_improvement, within=60)
     assert not moves()
-    cli.admin("update-dynamic-config --config loadBalancerSheddingEnabled --value true")
+    cli.admin("update-dynamic-config --config loadManagerClassName --value plerion")
     eventually(moves, within=120)
 
     move = moves()[-1]
@@ -67,6 +66,13 @@ def test_dry_run_predicts_and_the_log_explains_a_move(cli, cluster):
     metrics = "".join(requests.get(f"{member.web}/metrics", timeout=30).text for member in cluster.members)
     labels = 'cluster="standalone",broker="127.0.0.1",metric="bundleUnloading"'
     assert re.search(rf"^pulsar_lb_unload_bundle_total{{{labels}}} [1-9]", metrics, re.MULTILINE)
+
+
+def test_every_metric_family_is_declared_once(cluster):
+    metrics = requests.get(f"{cluster.members[0].web}/metrics", timeout=30).text
+    families = re.findall(r"# TYPE (\S+)", metrics)
+    assert "pulsar_lb_cpu_usage" in families
+    assert [name for name in families if families.count(name) > 1] == []
 
 
 def test_simulator_reads_an_exported_trace(cli, tmp_path):

@@ -116,13 +116,14 @@ function handlers(nodes, services) {
 }
 
 function requestsCard(requests, { running, queued }) {
+  const clipped = (text) => h("div.clipped", { title: text }, text);
   return card(
     "Requests in flight",
     muted(`${count(running)} running, ${count(queued)} queued`),
     table(requests, "No requests are in flight.", [
-      ["Payload type", (request) => request.payloadType],
-      ["Caller", (request) => request.caller],
-      ["Handler", (request) => request.handler ?? "–"],
+      ["Payload type", (request) => clipped(request.payloadType)],
+      ["Caller", (request) => clipped(request.caller)],
+      ["Handler", (request) => clipped(request.handler ?? "–")],
       ["Age", (request) => millis(request.ageMs), "number"],
     ]),
   );

@@ -34,7 +34,6 @@ pub(super) fn write(broker: &Handle, to: &mut Exposition) {
     unloads.family("resource_usage_stats", "Mean and standard deviation of the brokers' usage.", spread);
 
     let mut splits = Group { to, labels: group("bundlesSplit") };
-    splits.gauge("bundles_split_total", "Bundles split by the load balancer.", metrics.split_bundles as f64);
     splits.breakdown("bundles_split_breakdown_total", "Splits by result and reason.", &metrics.splits);
 
     let mut assignments = Group { to, labels: group("assign") };
