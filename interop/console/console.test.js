@@ -8,7 +8,7 @@ const MARKUP = "<img src=x onerror=alert(1)>";
 const NO_BUS = "evento.server.bus.enabled=false";
 
 test("balance page shows the demo converging, and the demo cleans up", async (t) => {
-  const demo = start(t, "demo", "rebalance", "--linger=600", "--rate=1000");
+  const demo = start(t, "demo", "rebalance", "--linger=600");
   const [, directory, url] = await demo.expect(/brokers in (.*)\nConsole: (.*)\n/);
   await demo.expect(/max\/mean 3\.00.*moved public\/demo.*Settled at/s);
 

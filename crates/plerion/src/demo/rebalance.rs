@@ -41,7 +41,7 @@ type Error = Box<dyn std::error::Error + Send + Sync>;
 #[derive(Debug, Args)]
 pub(crate) struct Rebalance {
     /// Messages per second over all topics.
-    #[arg(long, default_value_t = 2000, value_parser = clap::value_parser!(u32).range(500..=100_000))]
+    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(500..=100_000))]
     rate: u32,
 
     /// Seconds to keep running once the cluster is balanced [default: 300 on a terminal, otherwise 0].
@@ -90,9 +90,9 @@ impl Rebalance {
 
     async fn watch(&self, client: &Client, display: &mut Display) -> Result<(), Error> {
         show_until(client, display, SKEWED_PHASE, |_| false).await?;
-        let enable = ApiPath::admin("brokers/configuration/loadBalancerSheddingEnabled/true");
+        let enable = ApiPath::admin("brokers/configuration/loadManagerClassName/plerion");
         block_in_place(|| client.post(&enable, &Value::Null))?;
-        display.note("Enabled load balancing.")?;
+        display.note("Switched the load manager from noop to plerion.")?;
 
         let ratios = show_until(client, display, BALANCE_TIMEOUT, has_settled).await?;
         let last = ratios.last().filter(|_| has_settled(&ratios));

@@ -15,8 +15,8 @@ const SETTINGS: [&str; 5] = [
     "brokerServicePort=0",
     "webServicePort=0",
     "evento.server.bus.enabled=false",
-    "loadManagerClassName=plerion",
-    "loadBalancerSheddingEnabled=false",
+    "loadManagerClassName=noop",
+    "loadBalancerReportUpdateMinIntervalMillis=1000",
 ];
 
 /// Running brokers. Dropping this kills them and then removes their data.

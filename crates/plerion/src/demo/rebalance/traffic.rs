@@ -18,7 +18,7 @@ use crate::client::{self, Consumer, Dialer, Producer, Subscription};
 pub(super) const SUBSCRIPTION: &str = "verifier";
 const ZIPF_EXPONENT: f64 = 0.6;
 const MESSAGE_BYTES: usize = 1024;
-const SEND_INTERVAL: Duration = Duration::from_millis(50);
+const SEND_INTERVAL: Duration = Duration::from_millis(100);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A producer and a consumer on each topic.
