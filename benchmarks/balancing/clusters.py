@@ -58,7 +58,7 @@ class Deployment(contextlib.ExitStack):
         number = len(self.processes)
         ports = {"brokerServicePort": self.port + number, "webServicePort": self.port + 10 + number}
         options = [f"--set={key}={value}" for key, value in {**ports, **settings}.items()]
-        environment = {"PLERION_LOG": "error", **os.environ}
+        environment = {"PLERION_LOG": "warn", **os.environ}
         process = self.enter_context(subprocess.Popen([BINARY, *command, *options], env=environment))
         self.callback(process.kill)
         self.processes.append(process)

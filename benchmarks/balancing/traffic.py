@@ -37,7 +37,8 @@ class Stream:
 
     def __init__(self, client: Any, topic: str, size: int) -> None:
         self.size = size
-        self.sent = self.received = self.duplicated = self.reordered = self.failed = 0
+        self.sent = self.received = self.duplicated = self.reordered = 0
+        self.failures: Counter[str] = Counter()
         self.consumer = client.subscribe(topic, "verifier", message_listener=self.on_message)
         self.producer = client.create_producer(topic, batching_enabled=False, block_if_queue_full=True)
 
@@ -47,7 +48,7 @@ class Stream:
 
     def on_receipt(self, result: Any, _message_id: Any) -> None:
         if result != pulsar.Result.Ok:
-            self.failed += 1
+            self.failures[f"failed_{result.name}"] += 1
 
     def on_message(self, consumer: Any, message: Any) -> None:
         number = int.from_bytes(message.data()[:8], "big")
@@ -90,6 +91,6 @@ class Traffic:
         self.client.close()
         totals: Counter[str] = Counter()
         for stream in self.streams:
-            totals.update(sent=stream.sent, lost=stream.sent - stream.received, failed=stream.failed)
-            totals.update(reordered=stream.reordered, duplicated=stream.duplicated)
+            totals.update(sent=stream.sent, lost=stream.sent - stream.received, failed=stream.failures.total())
+            totals.update(stream.failures, reordered=stream.reordered, duplicated=stream.duplicated)
         return dict(totals)
