@@ -13,7 +13,9 @@ test("balance page shows the demo converging, and the demo cleans up", async (t)
   await demo.expect(/max\/mean 3\.00.*moved public\/demo.*Settled at/s);
 
   await browse(url, async (page, card) => {
-    await card("Imbalance").getByText(/^1\.[0-4]\d$/).waitFor();
+    await card("Imbalance")
+      .getByText(/^1\.[0-4]\d$/)
+      .waitFor();
     await card("Load by broker").locator(".stack:has(button)").nth(2).waitFor();
     await card("Imbalance over time").locator("circle").first().waitFor();
     await card("Moves and splits")
