@@ -74,7 +74,7 @@ impl Writing<'_> {
             return None;
         }
         sleep_until(run.clock, due);
-        Some(pace.due_by(run.now()).saturating_sub(number).clamp(1, most))
+        Some(pace.due_by(run.now().min(times.end)).saturating_sub(number).clamp(1, most))
     }
 
     /// Heads and bodies alternate; the body is the same bytes each time.
