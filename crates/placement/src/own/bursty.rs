@@ -128,17 +128,26 @@ impl<'a> Search<'a> {
     /// Lists moves of a host's largest bundles to the least loaded hosts that may take them.
     fn candidates(&self, from: usize, levels: &[[f64; 3]]) -> Vec<Candidate> {
         let movable = self.bundles[from].iter().copied().filter(|bundle| !self.view.input.bundles[*bundle].held);
-        let may_split = self.balancer.observed_for() >= MIN_HISTORY_FOR_SPLIT;
         let mut candidates = Vec::new();
         for bundle in movable.take(MAX_BUNDLES_PER_SOURCE) {
-            let part =
-                self.balancer.parts_of(self.view, bundle, SPLIT_SHARE).map(|parts| parts[0].2).filter(|_| may_split);
+            let part = self
+                .balancer
+                .parts_of(self.view, bundle, SPLIT_SHARE)
+                .map(|parts| parts[0].2)
+                .filter(|_| self.may_split(bundle));
             for to in lowest((0..levels.len()).filter(|to| self.may_move(bundle, from, *to)), |host| levels[host]) {
                 candidates.push(Candidate { bundle, route: (from, to), part: None });
                 candidates.extend(part.map(|_| Candidate { bundle, route: (from, to), part }));
             }
         }
         candidates
+    }
+
+    /// A split needs a long history, unless the bundle has outlasted a spike at more than a broker's share of all traffic.
+    fn may_split(&self, bundle: usize) -> bool {
+        let size = f64::from(self.balancer.slots[self.view.slots[bundle] as usize].mean.size());
+        self.balancer.observed_for() >= MIN_HISTORY_FOR_SPLIT
+            || size * self.view.hosts.len() as f64 > self.balancer.total_size
     }
 
     fn may_move(&self, bundle: usize, from: usize, to: usize) -> bool {

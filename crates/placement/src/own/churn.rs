@@ -11,6 +11,9 @@ const BURSTY_RATE: f64 = 5e-5;
 /// … and at least this share in total.
 const BURSTY_SHARE: f64 = 0.005;
 
+/// Changes in one direction that are below this share of those in the other are the side effects of a step.
+const MIN_REVERSED: f64 = 0.1;
+
 /// Changes at most this many seconds after the first one belong to the same episode.
 const EPISODE: u32 = 10;
 
@@ -31,6 +34,8 @@ pub(super) struct Churn {
     past: Changes,
     /// The current episode and its start, in seconds since 1970.
     episode: Option<(Changes, u32)>,
+    /// The largest rise of one bundle, decayed like `past`. One bundle that takes over the load of others is a step.
+    largest_rise: f64,
     /// Seconds that `past` covers, decayed like it.
     observed: f64,
     /// The current traffic size of the cluster.
@@ -41,6 +46,7 @@ impl Churn {
     /// Records that a bundle's traffic size changed suddenly.
     pub(super) fn record(&mut self, change: f64, now: u32) {
         let (changes, _) = self.episode.get_or_insert_with(|| (Changes::default(), now));
+        self.largest_rise = self.largest_rise.max(change);
         changes.added += change.max(0.0);
         changes.removed -= change.min(0.0);
     }
@@ -49,6 +55,7 @@ impl Churn {
     pub(super) fn advance(&mut self, elapsed: f64, total: f64, now: u32) {
         let kept = (-elapsed / MEMORY).exp();
         self.past = Changes { added: self.past.added * kept, removed: self.past.removed * kept };
+        self.largest_rise *= kept;
         self.observed = (self.observed * kept + elapsed).min(MEMORY);
         self.total = total;
         let Some((changes, _)) = self.episode.take_if(|(_, start)| now.abs_diff(*start) >= EPISODE) else { return };
@@ -61,8 +68,10 @@ impl Churn {
 
     pub(super) fn is_bursty(&self) -> bool {
         let (current, _) = self.episode.unwrap_or_default();
-        let reversed = (self.past.added + current.added).min(self.past.removed + current.removed);
-        reversed > self.total * BURSTY_SHARE.max(BURSTY_RATE * self.observed)
+        let (added, removed) = (self.past.added + current.added, self.past.removed + current.removed);
+        let reversed = removed.min(added - self.largest_rise);
+        reversed > MIN_REVERSED * added.max(removed)
+            && reversed > self.total * BURSTY_SHARE.max(BURSTY_RATE * self.observed)
     }
 }
 
@@ -84,7 +93,8 @@ mod tests {
     #[test]
     fn only_reversed_changes_make_the_load_bursty() {
         assert!(!after(&[20.0, 20.0, 20.0]).is_bursty());
-        assert!(after(&[20.0, -20.0]).is_bursty());
+        assert!(!after(&[2.0, -30.0, -30.0, 60.0]).is_bursty());
+        assert!(after(&[20.0, -20.0, 20.0]).is_bursty());
     }
 
     #[test]
@@ -94,7 +104,7 @@ mod tests {
 
     #[test]
     fn bursts_are_forgotten() {
-        let mut churn = after(&[20.0, -20.0]);
+        let mut churn = after(&[20.0, -20.0, 20.0]);
         churn.advance(3_600.0, 100.0, 4_000);
         assert!(!churn.is_bursty());
     }

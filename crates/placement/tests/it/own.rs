@@ -1,5 +1,7 @@
 //! Plerion's own policy as a whole load manager: its plans, its records, its answers.
 
+mod changing_load;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use plerion_placement::balancer::{Balancer, BrokerInfo, BundleDetail, Measurement, OwnBundle, OwnReport, Report};
@@ -443,55 +445,4 @@ fn a_cut_outside_the_bundle_makes_no_parts() {
     assert_eq!(split(&[0x18, 0x18]).children(), None);
     let mut lonely = Cluster::new(1, []);
     assert_eq!(lonely.decide().explanation.blocked, Some(Block::TooFewBrokers));
-}
-
-#[test]
-fn plans_for_bursty_load_replay_from_their_records() {
-    let mut cluster = Cluster::new(3, names("t/n", 30).into_iter().enumerate().map(|(i, name)| (name, i % 2, 0.02)));
-    let (mut rng, mut book) = (StdRng::seed_from_u64(1), RecordBook::new("plerion", usize::MAX));
-    for _ in 0..40 {
-        cluster.bundles.values_mut().for_each(|(_, load)| *load = rng.random_range(0.01..0.04));
-        cluster.watch(10);
-    }
-    let plan = book.decide(&mut cluster.leader, &cluster.constraints.get(), cluster.now, &mut rng);
-    assert!(!plan.moves.is_empty() && plan.explanation.limits.iter().any(|(name, _)| name == "expected gain"));
-    assert_eq!(book.records().next_back().unwrap().replay(&Registry::default()).unwrap(), plan);
-}
-
-#[test]
-fn idle_bundles_are_spread_when_reports_arrive_between_placements() {
-    let mut cluster = Cluster::new(3, []);
-    let mut owners = BTreeSet::new();
-    for name in names("t/n", 3) {
-        cluster.watch(1);
-        owners.extend(place(&mut cluster, &[name]).into_keys());
-    }
-    assert_eq!(owners.len(), 3);
-}
-
-#[test]
-fn jitter_moves_nothing_and_does_not_hide_an_empty_broker() {
-    let mut cluster = Cluster::new(3, names("t/n", 36).into_iter().enumerate().map(|(i, name)| (name, i % 3, 0.02)));
-    let mut rng = StdRng::seed_from_u64(1);
-    let mut moves_in_a_second = |cluster: &mut Cluster| {
-        cluster.bundles.values_mut().for_each(|(_, load)| *load = rng.random_range(0.015..0.025));
-        cluster.watch(1);
-        cluster.decide().moves.len()
-    };
-    assert!((0..100).all(|_| moves_in_a_second(&mut cluster) == 0));
-    cluster.brokers.push("b3:1".into());
-    cluster.leader.broker_joined(&cluster.brokers[3], &BrokerInfo::default(), cluster.now);
-    assert_eq!((0..5).map(|_| moves_in_a_second(&mut cluster)).sum::<usize>(), 9);
-}
-
-#[test]
-fn skipped_moves_do_not_use_up_the_budget() {
-    let mut cluster = Cluster::new(2, names("t/n", 20).into_iter().map(|name| (name, 0, 0.04)));
-    cluster.constraints.settings.load_balancer_max_moves_per_hour = 10;
-    for _ in 0..2 {
-        cluster.watch(100);
-        let plan = cluster.decide();
-        assert_eq!(plan.moves.len(), 10);
-        plan.moves.iter().for_each(|skipped| cluster.leader.finished(skipped, false, cluster.now));
-    }
 }
