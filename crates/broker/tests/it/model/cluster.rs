@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use super::faults::{Fault, Faults, FaultyLedgers};
 use crate::support::name;
 
+const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 const SETTINGS: &[(&str, &str)] = &[
     ("brokerServicePort", "0"),
     ("numIOThreads", "2"),
@@ -54,9 +55,19 @@ impl Node {
         self.gone.run_until_cancelled(request).await.unwrap_or(Err(Error::Closed))
     }
 
+    /// Shuts the broker down, and kills it if that takes too long, as a service manager does.
     async fn stop(&self) {
-        self.broker.take().unwrap().stop().await;
+        if tokio::time::timeout(STOP_TIMEOUT, self.broker.take().unwrap().stop()).await.is_err() {
+            eprintln!("{} did not stop in time", self.id);
+            self.kill();
+        }
         self.gone.cancel();
+    }
+
+    fn kill(&self) {
+        self.faults.set(Fault::Isolated);
+        self.gone.cancel();
+        self.session.expire_session();
     }
 }
 
@@ -149,9 +160,7 @@ impl Cluster {
 
     /// Cuts a broker off from its clients and stores without warning.
     pub(super) fn crash(&self, node: &Node) {
-        node.faults.set(Fault::Isolated);
-        node.gone.cancel();
-        node.session.expire_session();
+        node.kill();
         self.nodes.borrow_mut().retain(|other| other.id != node.id);
     }
 

@@ -45,7 +45,9 @@ impl Faults {
 
     pub(super) fn metadata(&self, call: Call<'_>) -> Fate {
         match (self.get(), call, self.calls.fetch_add(1, Ordering::Relaxed) % 7) {
-            (Fault::Isolated, ..) | (Fault::Metadata, Call::Read(_) | Call::Write(_), 0) => Fate::Refused,
+            // No real store drops notifications silently: the broker would keep a stale view for ever.
+            (_, Call::Tell, _) => Fate::Done,
+            (Fault::Isolated, ..) | (Fault::Metadata, _, 0) => Fate::Refused,
             (Fault::Metadata, Call::Write(_), 3 | 6) => Fate::AnswerLost,
             (Fault::Metadata, Call::Write(_), 2) => Fate::RequestLost,
             (Fault::Slow, Call::Write(_), _) => Fate::Late(SLOW_LATENCY),

@@ -261,6 +261,7 @@ impl Actor<'_> {
 
     async fn hold_exclusive(&mut self) {
         let (holder, _) = self.acquire("holder", Access::Exclusive).await;
+        self.note("waiting for the disruption to finish");
         self.round.reach(Duration::MAX).await;
         let attach = |name| Box::pin(self.try_attach(self.producer_command(name, Access::Exclusive)));
         let (rival, returned) = tokio::join!(attach("rival"), attach("holder"));
