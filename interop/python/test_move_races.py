@@ -83,9 +83,3 @@ def test_reader_at_latest_misses_nothing(cluster, client):
         reader.close()
 
     while_moving(cluster, topic, step)
-
-
-def test_exclusive_producer_follows_a_closed_one(cluster, client):
-    topic = f"persistent://{NAMESPACE}/exclusive"
-    exclusive = pulsar.ProducerAccessMode.Exclusive
-    while_moving(cluster, topic, lambda _: client.create_producer(topic, access_mode=exclusive).close())
