@@ -76,4 +76,4 @@ def test_split_follows_the_algorithm_settings(cluster):
     eventually(lambda: all(len(other.get("brokers/configuration/values")) == 2 for other in cluster.members))
     path = "namespaces/public/split/0x00000000_0xffffffff/split"
     assert "Unsupported" in member.ask("PUT", path, splitAlgorithmName="range_equally_divide").text
-    assert "topic_count_equally_divide finds no boundary" in member.ask("PUT", path).text
+    assert "topic_count_equally_divide found no split boundary" in member.ask("PUT", path).text
