@@ -141,6 +141,8 @@ def test_partitioned_reader_seeks_to_either_end_and_by_time(client, partitioned)
     for _ in range(2):
         assert sorted(read_texts(reader)) == sorted(numbers(30))
         reader.seek(EARLIEST)
+    # The client can drop a partition's messages if one seek follows another without a read.
+    assert sorted(read_texts(reader)) == sorted(numbers(30))
     reader.seek(between)
     assert sorted(read_texts(reader)) == sorted(numbers(15, start=15))
     reader.seek(LATEST)
