@@ -10,7 +10,7 @@ use rand::Rng;
 use rand::distr::{Alphanumeric, SampleString};
 use serde::Deserialize;
 
-pub(super) const RECORDING: &str = include_str!("../../../../../evento-wire/tests/fixtures/recorded.jsonl");
+pub(super) const RECORDING: &str = include_str!("../../../../../../evento-wire/tests/fixtures/recorded.jsonl");
 
 /// Instance names, payload types and payload content that no server may depend on.
 const ARBITRARY_TEXTS: [&str; 9] = [
