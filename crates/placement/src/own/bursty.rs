@@ -30,6 +30,12 @@ const SPLIT_SHARE: f64 = 0.55;
 /// Seconds of history that a split needs.
 const MIN_HISTORY_FOR_SPLIT: u32 = 720;
 
+/// A bundle with this share of all traffic may be split sooner.
+const DOMINANT: f64 = 1.0 / 3.0;
+
+/// A broker below this share of the mean utilisation is unused capacity, not a lull between bursts.
+const NEARLY_EMPTY: f64 = 0.25;
+
 /// A bundle is oversized if its bursts reach this share of a broker's mean load: no placement absorbs them.
 const OVERSIZED: f64 = 0.75;
 
@@ -78,11 +84,14 @@ impl OwnBalancer {
         let scarcity = 1.0 + 3.0 * (1.0 - budget.left as f64 / budget.limit as f64).powi(2);
         let mut search = Search::new(self, view, self.payoff.price_factor() * scarcity);
         let before = search.replay.mean_utilisation();
+        let mean = before.iter().sum::<f64>() / before.len() as f64;
+        if before.iter().any(|used| *used < NEARLY_EMPTY * mean) {
+            search.forecast.assume_lasting();
+        }
         let (moves, total) = search.run();
         explanation.limit("load changes last (s)", search.forecast.change_duration);
         explanation.limit("expected gain", total.gain);
         explanation.limit("expected cost", total.cost);
-        let mean = before.iter().sum::<f64>() / before.len() as f64;
         let loads: Vec<(f64, f64)> = before.into_iter().zip(search.replay.mean_utilisation()).collect();
         let blocked = moves.is_empty().then_some(Block::TooLittle);
         Outline { blocked, bound: mean, target: mean, peak: peaks(&loads), moves, loads }
@@ -143,11 +152,10 @@ impl<'a> Search<'a> {
         candidates
     }
 
-    /// A split needs a long history, unless the bundle has outlasted a spike at more than a broker's share of all traffic.
+    /// A split needs a long history, unless the bundle has dominated the cluster for longer than a spike lasts.
     fn may_split(&self, bundle: usize) -> bool {
         let size = f64::from(self.balancer.slots[self.view.slots[bundle] as usize].mean.size());
-        self.balancer.observed_for() >= MIN_HISTORY_FOR_SPLIT
-            || size * self.view.hosts.len() as f64 > self.balancer.total_size
+        self.balancer.observed_for() >= MIN_HISTORY_FOR_SPLIT || size > DOMINANT * self.balancer.total_size
     }
 
     fn may_move(&self, bundle: usize, from: usize, to: usize) -> bool {

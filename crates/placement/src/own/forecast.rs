@@ -94,6 +94,11 @@ impl Forecast {
         }
     }
 
+    /// Extends the horizon to its maximum, for an imbalance that will not pass however short the history is.
+    pub(super) fn assume_lasting(&mut self) {
+        self.whole.horizon = MAX_HORIZON;
+    }
+
     /// Returns the latest value of a series, its recent mean and its overall mean.
     pub(super) fn summarise(&self, values: impl Iterator<Item = f64>) -> [f64; 3] {
         let values: Vec<f64> = values.collect();

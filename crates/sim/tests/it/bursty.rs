@@ -44,14 +44,19 @@ fn lasting_imbalance_is_corrected_under_bursty_load() {
 
 #[test]
 fn new_broker_is_filled_within_a_minute_under_bursty_load() {
-    let join = on_off("10s") + "[[events]]\nat = \"10m\"\naction = \"join\"\njoin = { count = 1 }\n";
+    let join = on_off("10s") + "[[events]]\nat = \"2m\"\naction = \"join\"\njoin = { count = 1 }\n";
     let mut moves = 0;
-    watched(&cluster("even", &join), "plerion", 1, &mut |at, plan| {
-        if (600.0..660.0).contains(&at) && !plan.moves.is_empty() {
-            assert!(limit(plan, "expected gain").unwrap() > limit(plan, "expected cost").unwrap());
-            moves += plan.moves.len();
-        }
-    });
+    watched(
+        &cluster("even", &join).replace("out = 0.4\ncpu = 0.1", "out = 0.15\ncpu = 0.03\nmemory = 0.03"),
+        "plerion",
+        1,
+        &mut |at, plan| {
+            if (120.0..180.0).contains(&at) && !plan.moves.is_empty() {
+                assert!(limit(plan, "expected gain").unwrap() > limit(plan, "expected cost").unwrap());
+                moves += plan.moves.len();
+            }
+        },
+    );
     assert!((6..=12).contains(&moves), "{moves}");
 }
 
