@@ -55,13 +55,17 @@ class Observer:
         """Polls the owners for `seconds`. `balanced_s` is the time from which the cluster stayed balanced."""
         start, bundles, elapsed = time.monotonic(), self.bundle_count(), 0
         moves: list[int] = []
+        arrivals: set[tuple[str, str]] = set()
         ratios: dict[int, float] = {}
         balanced_since: int | None = None
         while elapsed < seconds:
             time.sleep(POLL_SECONDS)
             current = {topic: self.owner(topic) for topic in weights}
             elapsed = round(time.monotonic() - start)
-            moves.extend(elapsed for _ in {self.bundle(topic) for topic, _ in current.items() - self.owners.items()})
+            # A move in the middle of a poll shows in two consecutive polls.
+            counted = arrivals
+            arrivals = {(self.bundle(topic), owner) for topic, owner in current.items() - self.owners.items()}
+            moves.extend(elapsed for _ in arrivals - counted)
             self.owners = current
             ratios[elapsed] = self.imbalance(weights, brokers)
             if ratios[elapsed] > BALANCED:

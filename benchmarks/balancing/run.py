@@ -23,7 +23,7 @@ EAGER = {
     "loadBalancerReportUpdateMinIntervalMillis": 1000,
     "loadBalancerOverrideBrokerNics": "lo",
     "loadBalancerOverrideBrokerNicSpeedGbps": 0.15,
-    "loadBalancerNamespaceBundleMaxMsgRate": 500,
+    "loadBalancerNamespaceBundleMaxMsgRate": 100,
     "loadBalancerBundleUnloadMinThroughputThreshold": 0,
     "loadBalanceSheddingDelayInSeconds": 5,
 }
