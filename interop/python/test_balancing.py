@@ -77,3 +77,9 @@ def test_split_follows_the_algorithm_settings(cluster):
     path = "namespaces/public/split/0x00000000_0xffffffff/split"
     assert "Unsupported" in member.ask("PUT", path, splitAlgorithmName="range_equally_divide").text
     assert "topic_count_equally_divide found no split boundary" in member.ask("PUT", path).text
+
+
+def test_debug_mode_logs_every_cycle(tmp_path):
+    settings = {"loadManagerClassName": "plerion", "loadBalancerDebugModeEnabled": "true"}
+    with Cluster(tmp_path, number=19, settings=settings):
+        eventually(lambda: (tmp_path / "log").read_text().count("balance_cycle") >= 2, within=60)

@@ -211,12 +211,9 @@ fn begin(core: &Arc<Core>, me: BrokerId, ears: Ears) -> (Handle, plerion_balance
         }
     });
 
-    let load_manager = &core.settings.current().load_manager;
-    let mut settings = Settings::default();
-    settings.leader.in_flight_within = load_manager.in_flight_timeout;
-    settings.leader.tombstone_after = load_manager.tombstone_delay;
+    let settings = core.settings.current();
     let handle = driver::start(Parts {
-        agent: Agent::new(me.clone(), balancer.placement(), settings),
+        agent: Agent::new(me.clone(), balancer.placement(), agent_settings(&settings)),
         me,
         table,
         host: Rc::new(Host::new(Arc::clone(core), tokens, taken)),
@@ -225,12 +222,19 @@ fn begin(core: &Arc<Core>, me: BrokerId, ears: Ears) -> (Handle, plerion_balance
         inputs,
         leaders: leader_receiver,
         clock: core.clock.clone(),
-        release_within: load_manager.unload_timeout,
+        release_within: settings.load_manager.unload_timeout,
         figures,
         dead_leaders,
     });
     let balancer = balancer.start(handle.clone(), Arc::new(BrokerNode(Arc::downgrade(core))));
     (handle, balancer, standing)
+}
+
+fn agent_settings(config: &plerion_config::Settings) -> Settings {
+    let mut settings = Settings::default();
+    settings.leader.in_flight_within = config.load_manager.in_flight_timeout;
+    settings.leader.tombstone_after = config.load_manager.tombstone_delay;
+    settings
 }
 
 async fn listen(exchange: Rc<Exchange>, mut accepted: mpsc::UnboundedReceiver<Accepted>) {
@@ -241,5 +245,17 @@ async fn listen(exchange: Rc<Exchange>, mut accepted: mpsc::UnboundedReceiver<Ac
             }
             Err(error) => tracing::warn!(%error, "failed to register peer connection"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn leader_repairs_by_the_configured_timeouts() {
+        let sources = plerion_config::Sources::new()
+            .set("loadBalancerInFlightServiceUnitStateWaitingTimeInMillis", "7000")
+            .set("loadBalancerServiceUnitStateTombstoneDelayTimeInSeconds", "45");
+        let leader = super::agent_settings(&sources.resolve().unwrap().0).leader;
+        assert_eq!((leader.in_flight_within.as_secs(), leader.tombstone_after.as_secs()), (7, 45));
     }
 }
