@@ -73,6 +73,8 @@ struct Search<'a> {
     forecast: Forecast,
     /// The bundles of each host, largest first, followed by those that the plan adds.
     bundles: Vec<Vec<usize>>,
+    /// Hosts with unused capacity. Filling them gains in every frame, so that gain is not luck.
+    nearly_empty: Vec<usize>,
     /// The factor on all costs.
     price: f64,
 }
@@ -85,7 +87,8 @@ impl OwnBalancer {
         let mut search = Search::new(self, view, self.payoff.price_factor() * scarcity);
         let before = search.replay.mean_utilisation();
         let mean = before.iter().sum::<f64>() / before.len() as f64;
-        if before.iter().any(|used| *used < NEARLY_EMPTY * mean) {
+        search.nearly_empty = (0..before.len()).filter(|host| before[*host] < NEARLY_EMPTY * mean).collect();
+        if !search.nearly_empty.is_empty() {
             search.forecast.assume_lasting();
         }
         let (moves, total) = search.run();
@@ -108,7 +111,7 @@ impl<'a> Search<'a> {
         let size = |index: &usize| history.mix(view.slots[*index]).size();
         bundles.iter_mut().for_each(|bundles| bundles.sort_by(|a, b| size(b).total_cmp(&size(a))));
         let forecast = Forecast::new(history);
-        Self { balancer, replay: Replay::new(balancer, view), view, forecast, bundles, price }
+        Self { balancer, replay: Replay::new(balancer, view), view, forecast, bundles, nearly_empty: Vec::new(), price }
     }
 
     fn run(&mut self) -> (Vec<Step>, Appraisal) {
@@ -191,6 +194,9 @@ impl<'a> Search<'a> {
                 let is_oversized = self.replay.relative_peak(&load, route.0) / share > OVERSIZED;
                 let lasting = if is_oversized { forecast.optimistic } else { forecast.lasting };
                 if lasting > fixed_cost { lasting + forecast.transient } else { 0.0 }
+            }
+            None if self.nearly_empty.contains(&route.1) => {
+                forecast.transient + forecast.optimistic.max(forecast.later)
             }
             None => forecast.transient + forecast.later.max(-REVERSAL_COST * cost),
         };

@@ -72,7 +72,7 @@ pub(super) struct Gain {
     pub(super) later: f64,
     /// Afterwards, judged by all frames.
     pub(super) lasting: f64,
-    /// The same with a smaller margin of error, for a gain that rests on a few rare bursts.
+    /// The same with a smaller margin of error, for a gain whose cause is known.
     pub(super) optimistic: f64,
 }
 
