@@ -34,19 +34,27 @@ impl Identity {
 /// A client is not who it says, or says nothing. It has to come with other credentials.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("Failed to authenticate: {0}")]
-pub struct Refused(String);
+pub struct Refused(Reason);
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+enum Reason {
+    #[error("the token has expired")]
+    TokenExpired,
+    #[error("{0}")]
+    Other(String),
+}
 
 impl Refused {
-    pub(crate) const TOKEN_EXPIRED: &str = "the token has expired";
+    pub(crate) const TOKEN_EXPIRED: Self = Self(Reason::TokenExpired);
 
     pub(crate) fn new(why: impl Into<String>) -> Self {
-        Self(why.into())
+        Self(Reason::Other(why.into()))
     }
 
     /// Returns whether a correctly signed token was rejected because it has expired.
     #[must_use]
     pub fn is_expired_token(&self) -> bool {
-        self.0 == Self::TOKEN_EXPIRED
+        self.0 == Reason::TokenExpired
     }
 }
 

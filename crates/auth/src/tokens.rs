@@ -83,7 +83,7 @@ impl Tokens {
         let claims = self.verifier.verify(token.trim_ascii())?;
         let expires = seconds(&claims, "exp")?.map(|expires| expires.saturating_add(self.clock_skew_seconds));
         if expires.is_some_and(|expires| expires <= now) {
-            return Err(Refused::new(Refused::TOKEN_EXPIRED));
+            return Err(Refused::TOKEN_EXPIRED);
         }
         if seconds(&claims, "nbf")?.is_some_and(|begins| begins > now.saturating_add(self.clock_skew_seconds)) {
             return Err(Refused::new("the token is not valid yet"));
@@ -190,7 +190,7 @@ mod tests {
             (json!("1969-12-31T00:00:00Z"), 0),
         ] {
             let expired = check(json!({ "sub": "me", "exp": time }), seconds).unwrap_err();
-            assert!(expired.to_string().contains("expired"), "{time}: {expired}");
+            assert!(expired.is_expired_token(), "{time}: {expired}");
             assert_eq!(check(json!({ "sub": "me", "nbf": time }), seconds).unwrap().expires, None, "{time}");
             if let Some(before) = seconds.checked_sub(1) {
                 assert_eq!(check(json!({ "sub": "me", "exp": time }), before).unwrap().expires, Some(seconds));
