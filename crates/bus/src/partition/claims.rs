@@ -35,6 +35,14 @@ pub(super) use takeover::MovedClaim;
 /// Bounds the local runs that a node can start by repeating its response to an intercepted request.
 const MAX_LATE_RESPONSES: u8 = 4;
 
+/// A response that has not been matched to a claim yet.
+struct Response {
+    id: Uuid,
+    from: Source,
+    body: Bytes,
+    order: Option<Stamp>,
+}
+
 pub(crate) struct Claims {
     /// An ID is never both here and in `outcomes`.
     open: HashMap<Uuid, Box<Claim>>,
@@ -64,7 +72,7 @@ impl Claims {
     pub(crate) fn handle(&mut self, id: Uuid, message: ToClaims, now: Millis, effects: &mut Effects) {
         match message {
             ToClaims::Request(request, route) => self.request(request, route, now, effects),
-            ToClaims::Response { from, body, order } => self.response(id, &from, body, order, now, effects),
+            ToClaims::Response { from, body, order } => self.response(Response { id, from, body, order }, now, effects),
             ToClaims::NotSent { session, alternative } => self.not_sent(id, session, alternative, now, effects),
             ToClaims::Indeterminate { session, failure } => {
                 if let Some(mut claim) = self.take_if(id, |claim| claim.is_dispatched_to(session)) {
@@ -182,19 +190,13 @@ impl Claims {
         }
     }
 
-    fn response(
-        &mut self,
-        id: Uuid,
-        from: &Source,
-        body: Bytes,
-        order: Option<Stamp>,
-        now: Millis,
-        effects: &mut Effects,
-    ) {
+    fn response(&mut self, response: Response, now: Millis, effects: &mut Effects) {
+        let (id, from) = (response.id, &response.from);
         let is_expected = |claim: &Claim| claim.awaits_response() && claim.destination.is(from);
         let Some(mut claim) = self.take_if(id, is_expected).or_else(|| self.reopen(id, from, now, effects)) else {
-            return self.unexpected_response(id, from, body, order, now, effects);
+            return self.unexpected_response(response, now, effects);
         };
+        let Response { body, order, .. } = response;
         (claim.request.body, claim.order, claim.awaiting) = (Bytes::new(), order, None);
         if claim.request.durable && body.len() > LARGE_RESPONSE_BYTES {
             claim.stage = Stage::Storing;
@@ -206,15 +208,8 @@ impl Claims {
     }
 
     /// Passes a node's response to the local handler that intercepted its request, or drops it.
-    fn unexpected_response(
-        &mut self,
-        id: Uuid,
-        from: &Source,
-        body: Bytes,
-        order: Option<Stamp>,
-        now: Millis,
-        effects: &mut Effects,
-    ) {
+    fn unexpected_response(&mut self, response: Response, now: Millis, effects: &mut Effects) {
+        let Response { id, from, body, order } = response;
         let mut outcome = self.outcomes.take(id, now);
         let unanswered = match (self.open.get_mut(&id), &mut outcome) {
             (Some(claim), _) if claim.awaits_response() => {
@@ -226,7 +221,7 @@ impl Claims {
             _ => None,
         };
         if let Some((payload_type, destination)) = unanswered
-            && matches!(from, Source::Node(instance) if destination.instance.as_ref() == Some(instance))
+            && matches!(&from, Source::Node(instance) if destination.instance.as_ref() == Some(instance))
             && let Some(interception) = &mut destination.interception
             && interception.late_responses < MAX_LATE_RESPONSES
         {
