@@ -3,31 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use plerion_bus::{Bus, Config, Facade, Metrics, Storage};
 use plerion_clock::ManualClock;
 use plerion_evento_wire::Hello;
 use plerion_ledger::Epoch;
 use plerion_ledger::memory::MemoryStore;
+use plerion_test_log::Log;
 use tokio::net::TcpStream;
-use tracing::subscriber::DefaultGuard;
 
 use crate::peer::{Peer, TIMEOUT, hello};
 
 pub(crate) const START_MS: i64 = 1_700_000_000_000;
-
-#[derive(Clone, Default)]
-struct Log(Arc<Mutex<Vec<u8>>>);
-
-impl std::io::Write for Log {
-    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        self.0.lock().write(bytes)
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        Ok(())
-    }
-}
 
 pub(crate) struct Server {
     pub(crate) bus: Option<Bus>,
@@ -37,7 +23,6 @@ pub(crate) struct Server {
     config: Config,
     clock: Arc<ManualClock>,
     log: Log,
-    _logging: DefaultGuard,
 }
 
 impl Server {
@@ -49,14 +34,12 @@ impl Server {
         let (check_interval, read_idle) = (Duration::from_millis(5), Duration::from_secs(86_400));
         let mut config = Config { check_interval, read_idle, close_timeout: TIMEOUT, ..Config::default() };
         configure(&mut config);
-        let (log, ledgers, clock) = (Log::default(), MemoryStore::new(), ManualClock::starting_at(START_MS as u64));
-        let (writer, store) = (log.clone(), ledgers.clone());
-        let subscriber = tracing_subscriber::fmt().with_ansi(false).with_max_level(tracing::Level::TRACE);
-        let _logging = tracing::subscriber::set_default(subscriber.with_writer(move || writer.clone()).finish());
+        let (log, ledgers, clock) = (Log::capture(), MemoryStore::new(), ManualClock::starting_at(START_MS as u64));
+        let store = ledgers.clone();
         let metadata = Arc::new(plerion_metadata::MemoryStore::new());
         let storage =
             Storage { ledgers: Arc::new(move || store.shard()), metadata, clock: clock.clone(), epoch: Epoch(0) };
-        let mut server = Self { bus: None, ledgers, storage, facade: None, config, clock, log, _logging };
+        let mut server = Self { bus: None, ledgers, storage, facade: None, config, clock, log };
         server.restart().await;
         server
     }
@@ -112,19 +95,13 @@ impl Server {
 
     /// Waits for log events, each given as its name followed by the names of its fields.
     pub(crate) async fn logged(&self, events: &[&str]) {
-        let text = || String::from_utf8(self.log.0.lock().clone()).unwrap();
         for event in events {
-            let (name, fields) = event.split_once(' ').unwrap_or((event, ""));
-            let matches = |line: &str| {
-                format!("{line} ").contains(&format!(" event={name} "))
-                    && fields.split_whitespace().all(|field| line.contains(&format!(" {field}=")))
-            };
-            assert!(eventually(|| text().lines().any(matches)).await, "{event} is not in:\n{}", text());
+            self.log.wait_for(event).await;
         }
     }
 
     pub(crate) fn times_logged(&self, event: &str) -> usize {
-        String::from_utf8_lossy(&self.log.0.lock()).matches(&format!(" event={event} ")).count()
+        self.log.count(event)
     }
 
     /// Asserts that all state disappears once the peers are gone and every TTL has passed.
