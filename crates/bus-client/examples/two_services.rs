@@ -1,8 +1,9 @@
 //! An order service charges a card through a payment service, and retries without charging twice.
 //!
 //! Start `plerion standalone`, then run `cargo run -p plerion-bus-client --example two_services [HOST:PORT]`.
-#![expect(clippy::print_stdout, reason = "the example narrates what happens")]
 
+use std::error::Error;
+use std::io::Write;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
@@ -18,21 +19,25 @@ async fn charge(request: Request) -> HandlerResult {
 }
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
+async fn main() -> Result<(), Box<dyn Error>> {
     let address = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:3030".into());
-    let payments = Client::builder(&address, "payments").handler("ChargeCard", charge).connect().await?;
-    let orders = Client::builder(&address, "orders").connect().await?;
+    run(&address, &mut std::io::stdout()).await
+}
+
+pub(crate) async fn run(address: &str, output: &mut impl Write) -> Result<(), Box<dyn Error>> {
+    let payments = Client::builder(address, "payments").handler("ChargeCard", charge).connect().await?;
+    let orders = Client::builder(address, "orders").connect().await?;
 
     let call = Call::new("ChargeCard", "4200");
     for attempt in 1..=2 {
         let receipt = orders.call(call.clone()).await?;
-        println!("attempt {attempt}: {}", str::from_utf8(&receipt)?);
+        writeln!(output, "attempt {attempt}: {}", str::from_utf8(&receipt)?)?;
     }
-    println!("charges: {}", CHARGES.load(Ordering::Relaxed));
+    writeln!(output, "charges: {}", CHARGES.load(Ordering::Relaxed))?;
 
     for payload_type in ["ChargeCard", "ShipOrder"] {
         if let Err(error) = orders.request(payload_type, "a lot").await {
-            println!("{payload_type}: {:?}, {}", error.outcome, error.failure);
+            writeln!(output, "{payload_type}: {:?}, {}", error.outcome, error.failure)?;
         }
     }
 

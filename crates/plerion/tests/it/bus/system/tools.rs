@@ -1,9 +1,27 @@
-//! `plerion demo bus` and `plerion bench bus`.
+//! `plerion demo bus`, `plerion bench bus` and the client's example.
 
 use serde_json::Value;
 
 use super::support::Server;
 use crate::process::{finish, plerion};
+
+#[path = "../../../../../bus-client/examples/two_services.rs"]
+#[expect(dead_code, reason = "the example's `main` would parse the test harness's arguments")]
+mod two_services;
+
+#[tokio::test]
+async fn two_services_example_charges_once() {
+    let (server, mut output) = (Server::start(&[]).await, Vec::new());
+    two_services::run(&server.address().to_string(), &mut output).await.unwrap();
+    let expected = [
+        "attempt 1: receipt 1 for 4200 cents",
+        "attempt 2: receipt 1 for 4200 cents",
+        "charges: 1",
+        "ChargeCard: Failed, java.lang.IllegalArgumentException: not an amount in cents",
+        "ShipOrder: NoHandler, java.lang.IllegalStateException: no handler for ShipOrder",
+    ];
+    assert_eq!(Vec::from_iter(str::from_utf8(&output).unwrap().lines()), expected);
+}
 
 #[test]
 fn demo_charges_once_and_cleans_up() {
