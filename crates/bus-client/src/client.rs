@@ -72,7 +72,7 @@ impl Client {
             let _ = self.confirmed(Command::Drain).await;
         };
         if tokio::time::timeout(grace, drain).await.is_err() {
-            tracing::warn!(event = "shutdown_force_cancel", ?grace);
+            tracing::warn!(event = %"shutdown_force_cancel", ?grace);
         }
         if self.submit(Command::Close).is_ok() {
             self.commands.closed().await;

@@ -61,7 +61,7 @@ impl Handlers {
 async fn invoke(handler: HandlerFn, request: Request) -> HandlerResult {
     let id = request.correlation_id;
     AssertUnwindSafe(async move { handler(request).await }).catch_unwind().await.unwrap_or_else(|_| {
-        tracing::warn!(event = "handler_threw", correlationId = %id);
+        tracing::warn!(event = %"handler_threw", correlationId = %id);
         Err(Failure::new(exception::RUNTIME, "handler panicked"))
     })
 }
@@ -73,6 +73,9 @@ fn encode_response(id: Uuid, payload_type: Text, result: HandlerResult, config: 
     let body = result.map_or_else(failed, |payload| Response::success(id, payload_type, payload, now).encode());
     match config.check_size(&body) {
         Ok(()) => body,
-        Err(message) => failed(Failure::new(exception::SEND_FAILED, message)),
+        Err(message) => {
+            tracing::warn!(event = %"reply_send_failed", correlationId = %id, cause = message);
+            failed(Failure::new(exception::SEND_FAILED, message))
+        }
     }
 }

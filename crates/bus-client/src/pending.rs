@@ -124,7 +124,7 @@ impl PendingCalls {
             !pending.waiters.is_empty()
         });
         if let count @ 1.. = by_type.values().sum::<usize>() {
-            tracing::warn!(event = "bundle_correlation_expired", count, pending = self.calls.len(), byType = ?by_type);
+            tracing::warn!(event = %"bundle_correlation_expired", count, pending = self.calls.len(), byType = ?by_type);
         }
     }
 

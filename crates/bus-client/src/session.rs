@@ -41,7 +41,7 @@ impl Session {
             handshake(&mut connection, &config).await.map(|welcome| (connection, welcome))
         });
         let (connection, welcome) = opening.await.map_err(|_| Error::Timeout("the handshake"))??;
-        tracing::info!(event = "handshake_complete", server = ?welcome.server_instance_id);
+        tracing::info!(event = %"handshake_complete", server = ?welcome.server_instance_id);
         Ok(Self {
             connection,
             reports_outcomes: welcome.accepted_capabilities.iter().any(|name| name == capability::OUTCOME),
@@ -114,7 +114,7 @@ async fn handshake(connection: &mut Connection, config: &Config) -> Result<Welco
             Message::Welcome(welcome) if welcome.correlation_id == hello.correlation_id => return Ok(welcome),
             Message::Reject(Reject { code, reason, .. }) => return Err(Error::Rejected { code, reason }),
             Message::Ping(ping) => connection.send(&ping.pong(config.timestamp_ms()).encode()),
-            other => tracing::warn!(event = "unrouted_message", r#type = other.tag()),
+            other => tracing::warn!(event = %"unrouted_message", r#type = other.tag()),
         }
     }
 }

@@ -30,9 +30,9 @@ impl Inbound {
         let is_query = self.handlers.is_query(&request.payload_type);
         match if is_query { Resolution::Claimed } else { self.processed.resolve_or_claim(id) } {
             Resolution::Claimed => drop(self.running.spawn(self.handlers.run(request, Arc::clone(&self.config)))),
-            Resolution::InFlight => tracing::info!(event = "request_inflight_duplicate_dropped", correlationId = %id),
+            Resolution::InFlight => tracing::info!(event = %"request_inflight_duplicate_dropped", correlationId = %id),
             Resolution::Replay(response) => {
-                tracing::info!(event = "request_replayed", correlationId = %id);
+                tracing::info!(event = %"request_replayed", correlationId = %id);
                 return Some(response);
             }
         }
@@ -40,13 +40,13 @@ impl Inbound {
     }
 
     /// Waits for a handler to finish and appends all finished responses; `None` if none is running. Cancel safe.
-    pub(super) async fn collect(&mut self, responses: &mut Vec<Bytes>) -> Option<()> {
+    pub(super) async fn collect(&mut self, responses: &mut Vec<(Uuid, Bytes)>) -> Option<()> {
         let first = self.running.join_next().await?;
         let now = self.config.clock.monotonic();
         // Tasks catch their panics, so one fails only when the runtime shuts down.
         for (id, response) in std::iter::successors(Some(first), |_| self.running.try_join_next()).flatten() {
             self.processed.complete(id, response.clone(), now);
-            responses.push(response);
+            responses.push((id, response));
         }
         Some(())
     }

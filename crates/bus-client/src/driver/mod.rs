@@ -13,6 +13,7 @@ use plerion_evento_wire::names::{exception, payload};
 use plerion_evento_wire::{Message, Response, Text};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, Sleep, sleep};
+use uuid::Uuid;
 
 use self::inbound::Inbound;
 use self::link::{Link, LinkEvent};
@@ -102,7 +103,7 @@ impl Driver {
                     Ok(())
                 }
                 Some(()) = self.inbound.collect(&mut responses) => {
-                    responses.drain(..).for_each(|response| self.link.send(&response));
+                    responses.drain(..).for_each(|(id, response)| self.respond(id, &response));
                     self.tick_soon();
                     Ok(())
                 }
@@ -140,6 +141,14 @@ impl Driver {
             waiter.refuse(call.id, exception::SEND_FAILED, message);
         } else if let Some(body) = self.calls.start(call, body, waiter, self.link.session().is_some()) {
             self.link.send(body);
+        }
+    }
+
+    /// Without a connection the response follows the next handshake, unless it is that of a query.
+    fn respond(&mut self, id: Uuid, response: &Bytes) {
+        match self.link.session() {
+            Some(session) => session.connection.send(response),
+            None => tracing::warn!(event = %"reply_send_failed", correlationId = %id, cause = "disconnected"),
         }
     }
 
@@ -193,7 +202,7 @@ impl Driver {
                     self.on_barrier(barrier, now);
                 }
             }
-            other => tracing::warn!(event = "unrouted_message", r#type = other.tag()),
+            other => tracing::warn!(event = %"unrouted_message", r#type = other.tag()),
         }
     }
 
@@ -244,10 +253,10 @@ impl Driver {
         }
         self.failed_attempts = self.failed_attempts.saturating_add(1);
         let Some(delay) = self.config.options.backoff.delay(self.failed_attempts) else {
-            tracing::error!(event = "supervisor_gave_up", attempt = self.failed_attempts, cause = %error);
+            tracing::error!(event = %"supervisor_gave_up", attempt = self.failed_attempts, cause = %error);
             return ControlFlow::Break(());
         };
-        tracing::warn!(event = "supervisor_session_failed", attempt = self.failed_attempts, cause = %error);
+        tracing::warn!(event = %"supervisor_session_failed", attempt = self.failed_attempts, cause = %error);
         self.calls.on_disconnect();
         self.link = Link::connect(Arc::clone(&self.config), delay);
         self.set_state(State::Connecting);
@@ -257,7 +266,7 @@ impl Driver {
     fn set_state(&self, to: State) {
         let from = self.state.send_replace(to);
         if from != to {
-            tracing::info!(event = "bundle_state_transition", ?from, ?to);
+            tracing::info!(event = %"bundle_state_transition", ?from, ?to);
         }
     }
 }

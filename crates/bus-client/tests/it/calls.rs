@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use plerion_bus_client::wire::names::exception;
 use plerion_bus_client::*;
+use plerion_test_log::Log;
 use tokio::task::JoinHandle;
 
 use crate::server::Server;
@@ -61,6 +62,7 @@ async fn refusal_after_a_lost_attempt_is_never_reported_as_definite() {
 
 #[tokio::test]
 async fn timeout_is_indeterminate_and_affects_only_its_call() {
+    let log = Log::capture();
     let (_server, mut peer, client) = Server::with_client(|client| client).await;
     let patient = spawn(&client, Call::new("T", "x").timeout(Duration::MAX));
     let request = peer.request().await;
@@ -70,6 +72,7 @@ async fn timeout_is_indeterminate_and_affects_only_its_call() {
     peer.echo(late).await;
     peer.echo(request).await;
     assert_eq!(patient.await.unwrap().unwrap(), "x");
+    assert_eq!(log.count("bundle_correlation_expired count=1 pending=1 byType"), 1);
 }
 
 #[tokio::test]

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use plerion_bus_client::wire::names::{exception, payload};
 use plerion_bus_client::*;
+use plerion_test_log::Log;
 use tokio::sync::Semaphore;
 
 use crate::server::{Peer, Server};
@@ -17,6 +19,18 @@ fn counter() -> impl Fn(Request) -> Ready<HandlerResult> {
     move |_| ready(Ok(runs.fetch_add(1, Ordering::Relaxed).to_string().into()))
 }
 
+/// A handler that echoes its request once it has taken a permit from `gate`.
+fn gated(gate: &Arc<Semaphore>) -> impl Fn(Request) -> BoxFuture<'static, HandlerResult> + use<> {
+    let gate = Arc::clone(gate);
+    move |request| {
+        let permit = Arc::clone(&gate).acquire_owned();
+        Box::pin(async move {
+            permit.await.unwrap().forget();
+            Ok(request.payload)
+        })
+    }
+}
+
 async fn call(peer: &mut Peer, id: u128, payload_type: &'static str) -> Bytes {
     peer.call(id, payload_type).await;
     peer.response().await.payload.unwrap()
@@ -24,11 +38,13 @@ async fn call(peer: &mut Peer, id: u128, payload_type: &'static str) -> Bytes {
 
 #[tokio::test]
 async fn t21_duplicates_are_replayed_except_for_queries() {
+    let log = Log::capture();
     let (_server, mut peer, _client) =
         Server::with_client(|client| client.handler("H", counter()).query("Q", counter())).await;
     for (id, payload_type, run) in [(1, "H", "1"), (1, "H", "1"), (2, "H", "2"), (3, "Q", "1"), (3, "Q", "2")] {
         assert_eq!(call(&mut peer, id, payload_type).await, run);
     }
+    assert_eq!(log.count("request_replayed correlationId"), 1);
 }
 
 #[tokio::test]
@@ -39,6 +55,7 @@ async fn t22_second_handler_for_a_type_is_rejected() {
 
 #[tokio::test]
 async fn t23_t24_t25_t26_every_request_gets_a_response() {
+    let log = Log::capture();
     let (_server, mut peer, _client) = Server::with_client(|client| {
         client
             .options(|options| options.limits.max_message = 1000)
@@ -59,6 +76,8 @@ async fn t23_t24_t25_t26_every_request_gets_a_response() {
         let failure = peer.response().await.failure.unwrap();
         assert_eq!((&*failure.exception_class_name, failure.outcome), (class, None));
     }
+    assert_eq!(log.count("handler_threw correlationId"), 1);
+    assert_eq!(log.count("reply_send_failed correlationId cause"), 1);
 }
 
 #[tokio::test]
@@ -85,16 +104,9 @@ async fn response_is_kept_and_resent_until_confirmed_whatever_the_cache_limits()
 
 #[tokio::test]
 async fn close_waits_for_a_running_handler_whose_duplicate_was_dropped() {
+    let log = Log::capture();
     let gate = Arc::new(Semaphore::new(0));
-    let shared = Arc::clone(&gate);
-    let handler = move |request: Request| {
-        let permit = Arc::clone(&shared).acquire_owned();
-        async move {
-            permit.await.unwrap().forget();
-            Ok(request.payload)
-        }
-    };
-    let (_server, mut peer, client) = Server::with_client(|client| client.handler("H", handler)).await;
+    let (_server, mut peer, client) = Server::with_client(|client| client.handler("H", gated(&gate))).await;
     peer.call(1, "H").await;
     peer.call(1, "H").await;
     tokio::join!(client.close(Duration::MAX), async {
@@ -106,4 +118,18 @@ async fn close_waits_for_a_running_handler_whose_duplicate_was_dropped() {
         peer.confirm().await;
     });
     assert_eq!((client.state(), gate.available_permits()), (State::Closed, 1));
+    assert_eq!(log.count("request_inflight_duplicate_dropped correlationId"), 1);
+}
+
+#[tokio::test]
+async fn response_produced_while_disconnected_follows_the_next_handshake() {
+    let (log, gate) = (Log::capture(), Arc::new(Semaphore::new(0)));
+    let (server, mut peer, client) = Server::with_client(|client| client.handler("H", gated(&gate))).await;
+    peer.call(1, "H").await;
+    peer.sync().await;
+    drop(peer);
+    client.wait_for(State::Connecting).await.unwrap();
+    gate.add_permits(1);
+    log.wait_for(&format!("reply_send_failed correlationId={} cause", Uuid::from_u128(1))).await;
+    assert_eq!(server.accept().await.response().await.payload.unwrap(), "H");
 }

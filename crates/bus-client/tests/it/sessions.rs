@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use plerion_bus_client::wire::names::payload::{DISABLE, DISCOVERY, ENABLE, REGISTRATION};
 use plerion_bus_client::*;
+use plerion_test_log::Log;
 
 use crate::server::Server;
 
 #[tokio::test]
 async fn n09_reconnect_keeps_identity_and_availability() {
+    let log = Log::capture();
     let (server, first, client) = Server::with_client(|client| client).await;
     client.wait_for(State::Ready).await.unwrap();
     drop(first.connection);
@@ -21,6 +23,9 @@ async fn n09_reconnect_keeps_identity_and_availability() {
     assert_eq!(tokio::join!(client.disable(), second.confirm()).1, [DISABLE]);
     drop(second);
     assert_eq!(server.accept().await.confirm().await, [REGISTRATION, DISCOVERY]);
+    assert_eq!(log.count("handshake_complete server"), 3);
+    log.wait_for("supervisor_session_failed attempt=1 cause").await;
+    log.wait_for("bundle_state_transition from=Ready to=Connecting").await;
 }
 
 #[tokio::test]
@@ -59,11 +64,13 @@ async fn silent_server_times_out_during_and_after_the_handshake() {
 
 #[tokio::test]
 async fn client_closes_when_it_may_not_reconnect_after_a_corrupt_message() {
+    let log = Log::capture();
     let once = |options: &mut Options| options.backoff = options.backoff.max_attempts(0);
     let (_server, mut peer, client) = Server::with_client(|client| client.options(once)).await;
     peer.connection.send(&"not a message".into());
     assert!(peer.connection.receive().await.is_err());
     client.wait_for(State::Closed).await.unwrap();
+    assert_eq!(log.count("supervisor_gave_up attempt=1 cause"), 1);
 }
 
 #[tokio::test]
