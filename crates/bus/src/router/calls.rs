@@ -18,6 +18,8 @@ struct Pending {
     results: CallResults,
     issued_at: Millis,
     deadline: Millis,
+    /// The connections that ended before any byte of the call was written to them.
+    failed_attempts: u32,
 }
 
 impl Pending {
@@ -64,7 +66,7 @@ impl CorrelationStore {
 impl Router {
     pub(crate) fn call(&mut self, call: Call, results: CallResults) {
         let deadline = if call.timeout.is_zero() { Millis::MAX } else { self.now + millis(call.timeout) };
-        self.send_call(Pending { call, results, issued_at: self.now, deadline });
+        self.send_call(Pending { call, results, issued_at: self.now, deadline, failed_attempts: 0 });
     }
 
     pub(super) fn unpark_calls(&mut self) {
@@ -128,12 +130,20 @@ impl Router {
     pub(super) fn fail_calls_to(&mut self, session: SessionId, unsent: &HashSet<Uuid>) {
         for sent in self.calls.extract(|sent| sent.session == session) {
             if unsent.contains(&sent.pending.call.id) {
-                self.send_call(sent.pending);
+                self.retry_call(sent.pending);
             } else {
                 let failure = failure::peer_disconnected(&sent.instance);
                 self.abandon_call(sent, failure);
             }
         }
+    }
+
+    /// Needs no back-off, because the lost connection is no longer a candidate.
+    fn retry_call(&mut self, mut pending: Pending) {
+        pending.failed_attempts += 1;
+        let (attempt, name) = (pending.failed_attempts, &pending.call.payload_type);
+        log_event!(warn, "forward_retry", attempt, payloadType = name, state = %"CLOSED", backoffMs = 0);
+        self.send_call(pending);
     }
 
     pub(super) fn expire_calls(&mut self) {

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use plerion_bus::Durability;
+use plerion_bus::{Call, Durability, Target};
 use plerion_evento_wire::{Outcome, Request};
 
-use crate::peer::{Peer, TIMEOUT, assert_failure, hello, request};
+use crate::facade::call;
+use crate::peer::{Peer, TIMEOUT, assert_failure, hello, request, success};
 use crate::server::Server;
 
 async fn limited(max_running: usize, queue: usize) -> Server {
@@ -141,6 +142,21 @@ async fn peer_that_does_not_read_is_closed_and_its_unsent_requests_are_not_indet
         assert_failure(response, outcome, "handler");
     }
     server.until(|m| m.slow_sessions == 1).await;
+}
+
+#[tokio::test]
+async fn call_that_was_never_written_to_a_lost_handler_goes_to_another() {
+    let server = Server::start().await;
+    let stuck = server.handler("stuck").await;
+    let _blocking = server.facade().call(Call { payload: oversized().payload, ..call("stuck", 0) });
+    let queued = server.facade().call(Call { target: Target::AnyHandler, ..call("", 0) });
+    server.until(|m| m.pending_calls == 2).await;
+    let mut other = server.handler("other").await;
+    drop(stuck);
+    let response = success(&other.request().await);
+    other.send(response.clone()).await;
+    assert_eq!(queued.response().await, Ok(response));
+    server.logged(&[r#"forward_retry attempt=1 payloadType="Work" state backoffMs"#]).await;
 }
 
 #[tokio::test]
