@@ -1,3 +1,5 @@
+use plerion_test_log::Log;
+
 use super::admission::{Admission, Decision};
 use super::cluster::{ClusterRegistry, Pick, Readiness};
 use super::connections::ConnectionRegistry;
@@ -46,9 +48,11 @@ fn r01_r02_r04_r07_cluster_registry_follows_registrations() {
 
 #[test]
 fn r13_unknown_node_cannot_be_enabled() {
+    let log = Log::capture();
     let mut connections = ConnectionRegistry::default();
     assert!(!connections.set_enabled("ghost", true, &mut EventBus::default()));
     assert_eq!(connections.counts(), (0, 0));
+    assert_eq!(log.count(r#"enable_unknown_node node="ghost""#), 1);
 }
 
 fn admission() -> Admission<u64> {

@@ -2,12 +2,14 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use plerion_evento_wire::{Decoder, FrameError, Limits};
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
@@ -32,13 +34,17 @@ pub(super) async fn run(shared: Rc<Shared>, link: Rc<Link>, socket: TcpStream) {
 }
 
 async fn serve(shared: &Shared, link: &Link, mut socket: TcpStream) -> io::Result<()> {
-    let configured = socket.set_nodelay(true).and_then(|()| socket2::SockRef::from(&socket).set_keepalive(true));
-    configured.inspect_err(|error| log_event!(error, "connection_handler_failure", remote = %link.remote, %error))?;
+    configure(&SockRef::from(&socket), link.remote)?;
     match &shared.config.tls {
         None => exchange(shared, link, socket.split()).await,
         // Boxed so that plain connections do not pay for the TLS state.
         Some(config) => Box::pin(serve_tls(shared, link, TlsAcceptor::from(config()), socket)).await,
     }
+}
+
+fn configure(socket: &SockRef<'_>, remote: SocketAddr) -> io::Result<()> {
+    let configured = socket.set_tcp_nodelay(true).and_then(|()| socket.set_keepalive(true));
+    configured.inspect_err(|error| log_event!(error, "connection_handler_failure", %remote, %error))
 }
 
 async fn serve_tls(shared: &Shared, link: &Link, acceptor: TlsAcceptor, socket: TcpStream) -> io::Result<()> {
@@ -141,5 +147,20 @@ impl<'a> Reader<'a> {
         log_event!(error, error.event(), "type" = frame_type, limit, stream, channel = self.link.session.0, %error);
         self.shared.step(now, |engine| engine.router.counters.protocol_errors += 1);
         self.link.apply(Action::Abort, now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use plerion_test_log::Log;
+
+    use super::*;
+
+    /// Linux accepts the options on any TCP socket, even after a reset, so a Unix socket stands in.
+    #[test]
+    fn socket_that_rejects_its_options_is_reported() {
+        let (log, (socket, _)) = (Log::capture(), std::os::unix::net::UnixStream::pair().unwrap());
+        assert!(configure(&SockRef::from(&socket), ([127, 0, 0, 1], 7).into()).is_err());
+        assert_eq!(log.count("connection_handler_failure remote=127.0.0.1:7 error"), 1);
     }
 }

@@ -48,6 +48,8 @@ impl std::fmt::Display for State {
 
 #[cfg(test)]
 mod tests {
+    use plerion_test_log::Log;
+
     use super::State::{self, Closing, Connected, Degraded, Handshaking};
 
     fn attempt(mut state: State, edge: (State, State)) -> (bool, State) {
@@ -61,14 +63,18 @@ mod tests {
 
     #[test]
     fn t29_illegal_transition_changes_nothing() {
+        let log = Log::capture();
         assert_eq!(attempt(Handshaking, (Handshaking, Degraded)), (false, Handshaking));
+        assert_eq!(log.count("illegal_transition connection=1 from=HANDSHAKING to=DEGRADED reason"), 1);
     }
 
     #[test]
     fn t30_t31_t34_handshake_that_completes_after_its_timeout_does_not_reopen_the_connection() {
+        let log = Log::capture();
         let mut state = State::default();
         assert_eq!(state.close(1, "test"), Handshaking);
         assert_eq!([Handshaking, Closing].map(|from| attempt(state, (from, Connected))), [(false, Closing); 2]);
+        assert_eq!(log.count("transition_skipped connection=1 from=HANDSHAKING to=CONNECTED reason"), 1);
     }
 
     /// A connection belongs to one thread, so competing attempts are sequential.

@@ -35,6 +35,7 @@ async fn malformed_input_closes_only_its_own_connection() {
         (vec![0, 0, 0, 2, 1, 0], "channel_exception channel"),
         (vec![0, 0, 0, 1, 7], "unknown_frame_type type channel"),
         (vec![0, 2, 0, 0, 0], "chunk_message_too_large limit channel"),
+        (chunk(1, false, &[0; 1000]).repeat(66), "chunk_message_too_large limit stream channel"),
         ([chunk(1, false, b"a"), chunk(2, false, b"b")].concat(), "chunk_stream_limit_exceeded limit channel"),
         (after_hello((0..1025).flat_map(|id| chunk(id, false, b"a")).collect()), "chunk_stream_limit_exceeded"),
         (after_hello(chunk(1, false, &[0; 1000]).repeat(101)), "reassembly_budget_exhausted"),

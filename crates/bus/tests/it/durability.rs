@@ -1,6 +1,7 @@
 //! Restarts, power loss and storage failures.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use plerion_bus::Durability;
 use plerion_clock::SystemClock;
@@ -9,6 +10,7 @@ use plerion_evento_wire::{HandlerKind, Outcome, Request, Response};
 use plerion_ledger::LedgerId;
 use plerion_ledger::disk::sim::Machine;
 use plerion_ledger::embedded::{self, EmbeddedStore};
+use plerion_metadata::{Fate, FaultyStore};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use uuid::Uuid;
@@ -215,4 +217,42 @@ async fn handler_that_is_disabled_while_a_claim_is_written_is_replaced() {
     assert_eq!(replacement.request().await, work);
     caller.finish(&work, &mut replacement).await;
     leaving.assert_quiet().await;
+}
+
+#[tokio::test]
+async fn refusal_for_a_caller_that_has_left_is_dropped_and_its_retry_runs() {
+    let server = Server::start().await;
+    let ((mut caller, mut handler), work) = (server.pair().await, request("Work"));
+    server.ledgers.hold();
+    caller.send(work.clone()).await;
+    caller.assert_quiet().await;
+    drop(caller);
+    server.until(|m| m.sessions == 1).await;
+    server.advance(30_000);
+    server.logged(&[&format!("error_reply_send_failed correlationId={}", work.correlation_id)]).await;
+    server.ledgers.release();
+    server.caller().await.round_trip(work, &mut handler).await;
+}
+
+#[tokio::test]
+async fn failed_trim_is_reported_and_retried() {
+    let (mut server, is_down) = (Server::start().await, Arc::new(AtomicBool::new(false)));
+    server.caller().await.round_trip(request("Work"), &mut server.handler("handler").await).await;
+    let (old_ledgers, outage) = (stored_ledgers(&server), Arc::clone(&is_down));
+    server.storage.metadata = Arc::new(FaultyStore::new(server.storage.metadata.clone(), move |_| {
+        if outage.load(Ordering::Relaxed) { Fate::Refused } else { Fate::Done }
+    }));
+    server.restart().await;
+    // These start a second ledger in every partition.
+    let (mut caller, mut handler) = (server.join(hello("other")).await, server.handler("handler").await);
+    for correlation_id in (0..16).map(Uuid::from_u128) {
+        caller.round_trip(Request { correlation_id, ..request("Work") }, &mut handler).await;
+    }
+
+    is_down.store(true, Ordering::Relaxed);
+    server.advance(400_000);
+    server.logged(&["bus_maintenance_failed error"]).await;
+    is_down.store(false, Ordering::Relaxed);
+    server.advance(400_000);
+    assert!(eventually(|| stored_ledgers(&server).iter().all(|ledger| !old_ledgers.contains(ledger))).await);
 }

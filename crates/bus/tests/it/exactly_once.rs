@@ -181,6 +181,18 @@ async fn confirmed_traffic_evicts_neither_open_claims_nor_unconfirmed_outcomes()
 }
 
 #[tokio::test]
+async fn least_recently_retried_outcome_is_evicted_first() {
+    let server = Server::with(|config| config.retention.max_outcomes = 4).await;
+    let (mut caller, mut handler) = server.pair().await;
+    let numbered = |number| Request { correlation_id: Uuid::from_u128(number), ..request("Work") };
+    for number in 1..=64 {
+        caller.round_trip(numbered(number), &mut handler).await;
+        assert_eq!(caller.call(&numbered(1)).await, success(&numbered(1)));
+    }
+    caller.round_trip(numbered(2), &mut handler).await;
+}
+
+#[tokio::test]
 async fn byte_budgets_bound_outcomes_and_the_reconnect_buffer() {
     let server = Server::with(|config| {
         (config.retention.max_outcome_bytes, config.retention.max_reconnect_bytes) = (1024, 4096);

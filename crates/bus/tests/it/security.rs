@@ -1,9 +1,13 @@
 //! Tokens and TLS.
 
+use std::io::Write;
+use std::net::TcpStream;
 use std::sync::Arc;
+use std::time::Duration;
 
-use plerion_bus::Authentication;
-use plerion_evento_wire::{Hello, Message};
+use parking_lot::Mutex;
+use plerion_bus::{Authentication, TokenValidator};
+use plerion_evento_wire::{Hello, Message, frame};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
@@ -88,4 +92,26 @@ async fn mutual_tls_admits_only_peers_with_a_trusted_certificate() {
     plain.send(hello("a")).await;
     assert_eq!(plain.next().await, None);
     server.until(|m| m.rejected_handshakes == 2).await;
+}
+
+/// Closes the peer's socket between the server's read of its Hello and the write of its Welcome.
+#[derive(Default)]
+struct ClosingValidator(Mutex<Option<TcpStream>>);
+
+impl TokenValidator for ClosingValidator {
+    fn validate(&self, _: &str, _: &str, _: Option<&str>) -> Result<(), String> {
+        drop(self.0.lock().take());
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn peer_that_resets_during_authentication_leaves_nothing_behind() {
+    let validator = Arc::new(ClosingValidator::default());
+    let server = Server::with(|config| config.authentication = Authentication::Custom(validator.clone())).await;
+    let socket = server.socket().await.into_std().unwrap();
+    socket2::SockRef::from(&socket).set_linger(Some(Duration::ZERO)).unwrap();
+    validator.0.lock().insert(socket).write_all(&frame(&hello("a").encode())).unwrap();
+    server.logged(&["handshake_send_failed channel error"]).await;
+    server.assert_no_leak().await;
 }

@@ -160,6 +160,7 @@ async fn p10_pings_do_not_extend_the_handshake_timeout() {
     }
     assert_eq!(peer.next().await, None);
     server.until(|m| m.timed_out_sessions == 1).await;
+    server.logged(&["state_forced connection from=HANDSHAKING to=CLOSING reason"]).await;
 }
 
 #[tokio::test]

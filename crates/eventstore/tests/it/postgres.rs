@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use plerion_evento_wire::typed::{DomainEventMessage, Typed};
 use plerion_eventstore::{Backend, Command, Commit, Config, Error, EventStore, Load, PostgresConfig};
+use plerion_test_log::Log;
 use tokio_postgres::{NoTls, SimpleQueryMessage};
 use uuid::Uuid;
 
@@ -191,6 +192,7 @@ fn k02_release_without_acquire_names_the_key_and_leaves_it_held() {
 #[test]
 #[ignore = "needs PostgreSQL: tests/engines/run"]
 fn k03_k04_failed_release_fails_no_command_and_the_lease_expires() {
+    let log = Log::capture();
     let schema = Schema::new();
     with_store(schema.with_short_lease(), async |store| {
         // A foreign key makes the release's DELETE fail.
@@ -201,6 +203,7 @@ fn k03_k04_failed_release_fails_no_command_and_the_lease_expires() {
         let same_batch = begin(store, Command { lock: None, ..command("b") }).await;
         drop(held);
         same_batch.commit(commit(0)).await.unwrap();
+        log.wait_for(r#"lock_release_failed key="a" error"#).await;
         assert_eq!(schema.sql("SELECT lock_key FROM plerion__leases").await, ["a"]);
         begin(store, command("a")).await;
     });
