@@ -128,17 +128,36 @@ async fn consumer_meters_are_exported_until_their_instance_leaves() {
     let data = TempDir::new().unwrap();
     let mut server = Server::start(data.path(), BUS_ON);
     let shop = server.connect().await;
-    let stats = json!(["a.ConsumerStatsMessage", { "executors": [{ "name": "a\"b", "admitted": 3 }] }]);
+    let executor = json!({
+        "name": "a\"b", "capacity": 1, "inFlight": 2, "admitted": 3, "rejected": 4, "completed": 5, "failed": 6,
+    });
+    let consumer =
+        json!({ "consumerId": "c", "componentName": "C", "inFlight": 7, "submitTimeouts": 8, "transientFailures": 9 });
+    let stats = json!(["a.ConsumerStatsMessage", { "executors": [executor], "consumers": [consumer] }]);
     for body in [Some(stats), None, Some(json!(["a.Unknown", {}]))] {
         let message = EventoMessage { body: body.map(|body| Object::from_json(&body).unwrap()), ..Default::default() };
         shop.notify(ADMIN_NOTIFICATION, message.encode()).await.unwrap();
     }
     shop.notify(ADMIN_NOTIFICATION, "junk").await.unwrap();
-    let [.., instance] = ["empty", "unhandled", "decode_failed"]
-        .map(|problem| server.logged(&format!("admin_notification_{problem}"))["source"].take());
-    let series =
-        format!(r#"evento_consumer_executor_admitted_total{{bundle="shop",instance={instance},executor="a\"b"}} 3"#);
-    assert!(server.get("/metrics").unwrap().contains(&series));
+    let instance = server.logged("admin_notification_empty")["source"].take();
+    assert_eq!(server.logged("admin_notification_unhandled")["source"], instance);
+    assert_eq!(server.logged("admin_notification_decode_failed")["source"], instance);
+    let (metrics, executor, consumer) =
+        (server.get("/metrics").unwrap(), r#"executor="a\"b""#, r#"consumer="c",component="C""#);
+    for (name, labels, value) in [
+        ("executor_capacity", executor, 1),
+        ("executor_in_flight", executor, 2),
+        ("executor_admitted_total", executor, 3),
+        ("executor_rejected_total", executor, 4),
+        ("executor_completed_total", executor, 5),
+        ("executor_failed_total", executor, 6),
+        ("async_in_flight", consumer, 7),
+        ("async_submit_timeouts_total", consumer, 8),
+        ("async_transient_failures_total", consumer, 9),
+    ] {
+        let series = format!(r#"evento_consumer_{name}{{bundle="shop",instance={instance},{labels}}} {value}"#);
+        assert!(metrics.lines().any(|line| line == series), "{series}");
+    }
     shop.close(TIMEOUT).await;
     server.logged("consumer_metrics_removed");
     assert!(!server.get("/metrics").unwrap().contains("evento_consumer"));

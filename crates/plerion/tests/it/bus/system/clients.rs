@@ -96,24 +96,40 @@ async fn b06_disabled_handler_serves_again_after_enable_and_reconnect() {
     assert_eq!(caller.call(Call::new("Echo", "x").retry()).await.unwrap(), "x");
 }
 
-#[tokio::test]
-async fn b07_tls_round_trip_verifies_the_server() {
+/// Starts a server that trusts its own certificate. Returns client configurations without and with that certificate.
+async fn start_tls(settings: &[&str]) -> (Server, [Arc<rustls::ClientConfig>; 2]) {
     let identity = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-    let server = Server::start_with(&["tls=on"], |command, directory| {
+    let server = Server::start_with(settings, |command, directory| {
         std::fs::write(directory.join("certificate.pem"), identity.cert.pem()).unwrap();
         std::fs::write(directory.join("key.pem"), identity.signing_key.serialize_pem()).unwrap();
-        command
-            .current_dir(directory)
-            .args(["--set=tlsCertificateFilePath=certificate.pem", "--set=tlsKeyFilePath=key.pem"]);
+        command.current_dir(directory).args([
+            "--set=tlsCertificateFilePath=certificate.pem",
+            "--set=tlsKeyFilePath=key.pem",
+            "--set=tlsTrustCertsFilePath=certificate.pem",
+        ]);
     })
     .await;
     let mut roots = rustls::RootCertStore::empty();
     roots.add(identity.cert.der().clone()).unwrap();
     let config = rustls::ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into());
-    let config = Arc::new(
-        config.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots).with_no_client_auth(),
-    );
+    let config = config.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);
+    let key = rustls::pki_types::PrivateKeyDer::Pkcs8(identity.signing_key.serialize_der().into());
+    let certified = config.clone().with_client_auth_cert(vec![identity.cert.der().clone()], key).unwrap();
+    (server, [config.with_no_client_auth(), certified].map(Arc::new))
+}
 
+#[tokio::test]
+async fn mutual_tls_and_bundle_credentials_are_both_required() {
+    let (server, [anonymous, certified]) = start_tls(&["tls=mutual", "bundle-credentials=shop=a,web=b"]).await;
+    let shop = |tls, token| service(server.address(), "shop").tls(tls, "localhost".try_into().unwrap()).token(token);
+    assert!(shop(anonymous, "a").connect().await.is_err());
+    assert!(matches!(shop(certified.clone(), "b").connect().await, Err(Error::Rejected { .. })));
+    shop(certified, "a").connect().await.unwrap();
+}
+
+#[tokio::test]
+async fn b07_tls_round_trip_verifies_the_server() {
+    let (server, [config, _]) = start_tls(&["tls=on"]).await;
     let (_handler, caller) =
         pair(server.address(), |client| client.tls(config.clone(), "localhost".try_into().unwrap())).await;
     assert!(caller.request("Echo", noise(1 << 20)).await.unwrap() == noise(1 << 20));

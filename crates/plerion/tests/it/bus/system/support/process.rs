@@ -53,6 +53,12 @@ impl Process {
         assert!(Command::new("kill").args(["-s", name, &self.child.id().to_string()]).status().unwrap().success());
     }
 
+    /// Sets the soft limit. Files that are already open stay usable.
+    pub(crate) fn limit_open_files(&self, limit: usize) {
+        let arguments = [format!("--pid={}", self.child.id()), format!("--nofile={limit}:")];
+        assert!(Command::new("prlimit").args(arguments).status().unwrap().success());
+    }
+
     pub(crate) fn kill(&mut self) {
         let _ = self.child.kill().and_then(|()| self.child.wait());
     }

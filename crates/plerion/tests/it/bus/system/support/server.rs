@@ -71,9 +71,14 @@ impl Server {
         self.bus.send_replace(bus);
     }
 
-    /// Reads the log up to the next record of `event`.
-    pub(crate) async fn await_event(&mut self, event: &str) {
-        while self.process.log_record().await["event"] != event {}
+    /// Reads the log up to the next record of `event`, and returns that record.
+    pub(crate) async fn await_event(&mut self, event: &str) -> serde_json::Value {
+        loop {
+            let record = self.process.log_record().await;
+            if record["event"] == event {
+                return record;
+            }
+        }
     }
 
     /// Waits until the series of `name` add up to `expected`.
