@@ -1,5 +1,7 @@
 //! The types of JSON values, and the conversions that Pulsar applies to them on input.
 
+use std::fmt::{self, Display};
+
 use serde_json::{Number, Value};
 
 use crate::refusal::Refusal;
@@ -27,27 +29,48 @@ pub(crate) enum Shape {
     ScalarOr(&'static Self, &'static Self),
 }
 
+/// The location of a value. It is formatted only for an error, because a long key may have many values below it.
+#[derive(Clone, Copy)]
+enum Path<'a> {
+    Root(&'a str),
+    Field(&'a Self, &'a str),
+    Item(&'a Self, usize),
+}
+
+impl Display for Path<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Root(name) | Self::Field(Self::Root(""), name) => f.write_str(name),
+            Self::Field(parent, name) => write!(f, "{parent}.{name}"),
+            Self::Item(parent, index) => write!(f, "{parent}[{index}]"),
+        }
+    }
+}
+
 impl Shape {
     /// Converts `value` to this type where that loses nothing: `"60"` and `60.0` become `60`. `null` means unset, and
     /// fields that are `null` are removed. `path` names the value in errors, and is empty for a whole request body.
     pub(crate) fn coerce(&self, path: &str, value: &mut Value) -> Result<(), Refusal> {
-        let child = |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
+        self.coerce_at(Path::Root(path), value)
+    }
+
+    fn coerce_at(&self, path: Path<'_>, value: &mut Value) -> Result<(), Refusal> {
         match (self, value) {
             (Self::Any, _) | (_, Value::Null) => Ok(()),
             (Self::ScalarOr(_, shape), value @ Value::Object(_)) | (Self::ScalarOr(shape, _), value) => {
-                shape.coerce(path, value)
+                shape.coerce_at(path, value)
             }
             (Self::List(shape), Value::Array(items)) => items.iter_mut().enumerate().try_for_each(|(index, item)| {
-                let path = format!("{path}[{index}]");
-                if item.is_null() { Err(shape.mismatch(&path)) } else { shape.coerce(&path, item) }
+                let path = Path::Item(&path, index);
+                if item.is_null() { Err(shape.mismatch(path)) } else { shape.coerce_at(path, item) }
             }),
             (Self::Map(shape), Value::Object(entries)) => {
-                entries.iter_mut().try_for_each(|(key, entry)| shape.coerce(&child(key), entry))
+                entries.iter_mut().try_for_each(|(key, entry)| shape.coerce_at(Path::Field(&path, key), entry))
             }
             (Self::Object(_, fields), Value::Object(given)) => {
                 given.retain(|_, field| !field.is_null());
                 fields.iter().try_for_each(|(name, shape)| {
-                    given.get_mut(*name).map_or(Ok(()), |field| shape.coerce(&child(name), field))
+                    given.get_mut(*name).map_or(Ok(()), |field| shape.coerce_at(Path::Field(&path, name), field))
                 })
             }
             (_, value) => {
@@ -74,7 +97,7 @@ impl Shape {
     }
 
     /// The reason omits the value, which may be large or secret.
-    fn mismatch(&self, path: &str) -> Refusal {
+    fn mismatch(&self, path: Path<'_>) -> Refusal {
         let expected = match self {
             Self::Any | Self::ScalarOr(..) => "a value",
             Self::Bool => "true or false",
@@ -86,7 +109,7 @@ impl Shape {
             Self::List(_) => "an array",
             Self::Map(_) | Self::Object(..) => "an object",
         };
-        let subject = if path.is_empty() { "The request body" } else { path };
+        let subject = if matches!(path, Path::Root("")) { Path::Root("The request body") } else { path };
         Refusal::malformed(format!("{subject} must be {expected}"))
     }
 }
@@ -123,6 +146,16 @@ mod tests {
             shape.coerce("", &mut value).unwrap();
             assert_eq!(value, expected);
         }
+    }
+
+    #[test]
+    fn long_key_is_not_copied_for_each_item() {
+        let mut value = json!({"k".repeat(8 << 20): vec![1; 20_000]});
+        let clock = plerion_clock::SystemClock::shared();
+        let started = clock.monotonic();
+        Map(&List(&Int32)).coerce("", &mut value).unwrap();
+        // Milliseconds, against 160 GB of copies.
+        assert!(clock.monotonic().saturating_sub(started).as_secs() < 3);
     }
 
     #[test]
