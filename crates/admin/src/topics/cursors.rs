@@ -16,6 +16,9 @@ use crate::permitted::{Permitted, Topic};
 use crate::refusal::Refusal;
 use crate::relay;
 
+/// The largest batch to seek within. Its producer states the size, and the cursor stores one bit per message.
+const MAX_BATCH_MESSAGES: usize = 1 << 20;
+
 /// Moves the subscription, in every partition, to `target`. Where other brokers serve them, `path` and `body` ask for the same.
 async fn seek(at: &Permitted<Topic>, target: Target, path: &str, body: &Value) -> Done {
     let (broker, name, wanted, by) = (&at.broker, &at.target.0, at.params.get("subscription"), at.by());
@@ -55,6 +58,11 @@ pub(super) async fn reset(at: Permitted<Topic>, Body(body): Body<Value>) -> Done
         return seek(Target::Entry(if excluded { next(position) } else { position })).await;
     }
     let size = batch_size(&at, position).await?;
+    if size > MAX_BATCH_MESSAGES {
+        return Err(Refusal::invalid(format!(
+            "Cannot seek within a batch of more than {MAX_BATCH_MESSAGES} messages; omit batchIndex"
+        )));
+    }
     let first = batch.saturating_add(i64::from(excluded));
     let target = match usize::try_from(first).ok().filter(|first| *first < size) {
         Some(first) => Target::Batch(position, remaining(first, size)),

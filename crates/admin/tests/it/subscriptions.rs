@@ -148,3 +148,16 @@ async fn a_subscription_makes_its_topic_as_the_namespace_makes_topics() {
     assert_eq!(world.post(policy, r#"{"allowAutoTopicCreation":false}"#).await.status, 204);
     assert_eq!(world.put(&format!("{P}/other/subscription/s"), "").await.status, 404);
 }
+
+#[tokio::test]
+async fn seek_within_an_oversized_batch_is_rejected() {
+    let world = World::start().await;
+    five(&world).await.publish(b"x", Some(1 << 21)).await;
+    world.put(&format!("{P}/t/subscription/s"), "").await;
+    let mut id = world.get(&format!("{P}/t/lastMessageId")).await.json();
+    for (batch_index, status, entries) in [(1, 412, 0), (-1, 204, 1)] {
+        id["batchIndex"] = json!(batch_index);
+        assert_eq!(world.post(&format!("{P}/t/subscription/s/resetcursor"), &id.to_string()).await.status, status);
+        assert_eq!(backlog(&world, "t").await, json!(entries));
+    }
+}
