@@ -25,9 +25,13 @@ pub(super) async fn last(at: Permitted<Topic>) -> Result<Json<MessageId>, Refusa
         return Err(absent(name));
     }
     require_single(broker, name).await?;
-    let last =
-        if name.is_persistent() { broker.topic_admin().examine(name, Offset::FromLatest(1)).await? } else { None };
-    let mut id = MessageId::of(name, last.as_ref().map_or(Position::EARLIEST, |last| last.position));
+    let position = broker.topic_admin().last_position(name).await?;
+    let mut id = MessageId::of(name, position);
+    let last = match broker.topic_admin().entry(name, position).await {
+        Err(failure) if failure.owner.is_some() => return Err(failure.into()),
+        // An unreadable entry still has an ID, which is needed to seek past it.
+        read => read.ok(),
+    };
     let metadata =
         last.as_ref().and_then(|last| MessageMetadata::peek(Payload::parse(&last.entry).ok()?.metadata).ok());
     if let Some(batch) = metadata.filter(MessageMetadata::is_batch) {

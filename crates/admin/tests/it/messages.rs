@@ -1,3 +1,7 @@
+use std::sync::Arc;
+
+use plerion_broker::AllowAll;
+use plerion_ledger::LedgerId;
 use plerion_wire::proto::{CompressionType, EncryptionKeys, MessageMetadata};
 use serde_json::json;
 
@@ -76,4 +80,20 @@ async fn compressed_messages_are_shown_as_they_were() {
     assert_eq!((first.body.as_slice(), first.header("x-pulsar-compression")), (&text[..], Some("SNAPPY")));
     assert_eq!(shown(2).await.body, body, "who has the key unpacks it");
     assert_eq!(shown(3).await.header("x-pulsar-null-value"), Some("true"));
+}
+
+#[tokio::test]
+async fn last_message_id_names_an_unreadable_entry() {
+    for skip in ["true", "false"] {
+        let world = World::with(&[("autoSkipNonRecoverableData", skip)], Arc::new(AllowAll)).await;
+        world.put(&format!("{P}/t/subscription/s"), "").await;
+        let mut client = Client::connect(&world).await;
+        client.produce("persistent://public/default/t").await;
+        client.publish(b"x", Some(2)).await;
+        let mut id = world.get(&format!("{P}/t/lastMessageId")).await.json();
+        assert_eq!(world.put(&format!("{P}/t/unload"), "").await.status, 204);
+        world.ledgers.corrupt(LedgerId(id["ledgerId"].as_u64().unwrap()), 0);
+        id["batchIndex"] = json!(-1);
+        assert_eq!(world.get(&format!("{P}/t/lastMessageId")).await.json(), id, "{skip}");
+    }
 }
