@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::http::{Method, StatusCode};
-use plerion_resources::schemas::{Schema, SchemaType, StoredSchema, key_value};
+use plerion_resources::schemas::{Incompatible, Schema, SchemaType, StoredSchema, key_value};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -107,10 +107,18 @@ async fn all(at: Permitted<Topic>) -> Result<Json<Value>, Refusal> {
     Ok(Json(json!({ "getSchemaResponses": all })))
 }
 
+/// Validates a schema unless the topic has it: one that was stored under laxer rules stays usable.
+async fn validation_error(at: &Permitted<Topic>, schema: &Schema) -> Result<Option<Incompatible>, Refusal> {
+    let Err(error) = schema.check() else { return Ok(None) };
+    Ok(at.broker.resources().schemas().find(&at.target.0, schema).await?.is_none().then_some(error))
+}
+
 /// Registers a schema by the rules that hold for those of producers.
 async fn add(at: Permitted<Topic>, Body(posted): Body<Posted>) -> Result<Json<Value>, Refusal> {
     let schema = posted.schema(at.broker.clock().wall_ms())?;
-    schema.check().map_err(|error| Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, error.to_string()))?;
+    if let Some(error) = validation_error(&at, &schema).await? {
+        return Err(Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, error.to_string()));
+    }
     if !at.broker.resources().namespaces().exists(at.target.0.namespace()).await? {
         return Err(Refusal::not_found("Namespace not found"));
     }
@@ -143,6 +151,7 @@ async fn compatibility(at: Permitted<Topic>, Body(posted): Body<Posted>) -> Resu
     let schema = posted.schema(0)?;
     let strategy = at.broker.topic_admin().schema_strategy(&at.target.0).await?;
     let versions = at.broker.resources().schemas().list(&at.target.0).await?;
-    let outcome = schema.check().and_then(|()| schema.check_successor(&versions, strategy));
-    Ok(Json(json!({ "compatibility": outcome.is_ok(), "schemaCompatibilityStrategy": strategy.name() })))
+    let is_compatible =
+        validation_error(&at, &schema).await?.is_none() && schema.check_successor(&versions, strategy).is_ok();
+    Ok(Json(json!({ "compatibility": is_compatible, "schemaCompatibilityStrategy": strategy.name() })))
 }

@@ -1,3 +1,5 @@
+use plerion_resources::Resources;
+use plerion_resources::schemas::{Schema, SchemaType};
 use serde_json::json;
 
 use crate::world::World;
@@ -91,4 +93,26 @@ async fn schemas_go_with_the_last_topic_of_the_name() {
         assert_eq!(world.delete(&format!("/admin/v2/{domain}/public/default/t")).await.status, 204);
         assert_eq!(world.get(&format!("{S}/schema")).await.status, status, "without the {domain} one");
     }
+}
+
+#[tokio::test]
+async fn invalid_schema_is_accepted_only_if_already_stored() {
+    let world = World::start().await;
+    let text = r#"["int","int"]"#;
+    let body = json!({"type": "AVRO", "schema": text}).to_string();
+    let post = async |route| world.post(&format!("{S}/{route}"), &body).await;
+    assert_eq!(post("schema").await.status, 422);
+    assert_eq!(post("compatibility").await.json()["compatibility"], false);
+
+    let schema = Schema {
+        schema_type: SchemaType::Avro,
+        data: text.into(),
+        properties: Default::default(),
+        user: String::new(),
+        timestamp_ms: 0,
+    };
+    let topic = "persistent://public/default/t".parse().unwrap();
+    Resources::new(&world.metadata).schemas().add(&topic, &schema, |_| Ok(())).await.unwrap();
+    assert_eq!(post("schema").await.json(), json!({"version": {"version": 0}}));
+    assert_eq!(post("compatibility").await.json()["compatibility"], true);
 }
