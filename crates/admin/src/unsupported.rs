@@ -5,6 +5,7 @@ use axum::response::{IntoResponse, Response};
 
 use crate::api::{Route, route};
 use crate::permitted::{Cluster, Permitted};
+use crate::query::Parameters;
 use crate::refusal::Refusal;
 
 pub(crate) const GEO_REPLICATION: &str = "Geo-replication";
@@ -38,6 +39,7 @@ pub(crate) async fn fallback(uri: Uri) -> Refusal {
 /// The response to a change: 204, with a `Warning` header for each setting that has no effect.
 ///
 /// Provisioning tools write such settings and expect to read them back, so they are stored instead of rejected.
+#[derive(Default)]
 pub(crate) struct Accepted(Vec<String>);
 
 impl Accepted {
@@ -48,6 +50,14 @@ impl Accepted {
             format!(r#"299 plerion "{feature} is not supported; the setting has no effect""#)
         };
         Self(features.into_iter().map(warn).collect())
+    }
+
+    /// Reports that a request with `?isGlobal=true` has changed the local policy instead.
+    pub(crate) fn warn_if_global(mut self, query: &Parameters) -> Self {
+        if query.flag("isGlobal") {
+            self.0.push(r#"299 plerion "isGlobal is not supported; the local policy was changed""#.to_owned());
+        }
+        self
     }
 }
 

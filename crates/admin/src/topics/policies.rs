@@ -43,7 +43,7 @@ fn routes_of(policy: &'static Policy) -> [Route; 4] {
     let (name, shape, path) = (policy.name, policy.rule.shape, &format!("/{}", policy.name));
     let read = move |at: Permitted<Topic>, query: Parameters| read(at, query, policy);
     let set = move |at: Permitted<Topic>, query: Parameters, Body(value): Body<Value>| set(at, query, policy, value);
-    let remove = move |at: Permitted<Topic>| async move { store(&at, name, None, &Value::Null).await };
+    let remove = move |at: Permitted<Topic>, query: Parameters| remove(at, query, policy);
     let (method, alias) =
         if name == "schemaCompatibilityStrategy" { (Method::PUT, Method::POST) } else { (Method::POST, Method::PUT) };
     let as_parameter = (name == "messageTTL").then_some((name, shape));
@@ -100,12 +100,8 @@ async fn set(
         check_against_broker(&at.broker, policy.name, &value).await?;
     }
     store(&at, policy.name, None, &value).await?;
-    // A global policy is stored as a local one.
-    let global = query.flag("isGlobal").then_some("isGlobal");
-    Ok(Accepted::without(
-        at.target.0.as_str(),
-        policy::unsupported_feature(&at.broker, policy.name, &value).into_iter().chain(global),
-    ))
+    let unsupported = policy::unsupported_feature(&at.broker, policy.name, &value);
+    Ok(Accepted::without(at.target.0.as_str(), unsupported).warn_if_global(&query))
 }
 
 /// Rejects values that this broker could not enforce.
@@ -123,6 +119,11 @@ async fn check_against_broker(broker: &Handle, name: &str, value: &Value) -> Res
     }
 }
 
+async fn remove(at: Permitted<Topic>, query: Parameters, policy: &'static Policy) -> Result<Accepted, Refusal> {
+    store(&at, policy.name, None, &Value::Null).await?;
+    Ok(Accepted::default().warn_if_global(&query))
+}
+
 async fn remove_all(at: Permitted<Topic>) -> Done {
     check(&at.broker, &at.target.0).await?;
     at.broker.resources().topics().delete_policies(&at.target.0).await?;
@@ -138,12 +139,14 @@ async fn quotas(at: Permitted<Topic>, query: Parameters) -> Result<Json<Value>, 
     Ok(Json(quota::shown(quotas.as_ref())))
 }
 
-async fn set_quota(at: Permitted<Topic>, query: Parameters, Body(given): Body<Value>) -> Done {
-    store(&at, QUOTAS, Some(quota::kind(&query)?), &quota::RULE.check("backlogQuota", given)?).await
+async fn set_quota(at: Permitted<Topic>, query: Parameters, Body(given): Body<Value>) -> Result<Accepted, Refusal> {
+    store(&at, QUOTAS, Some(quota::kind(&query)?), &quota::RULE.check("backlogQuota", given)?).await?;
+    Ok(Accepted::default().warn_if_global(&query))
 }
 
-async fn remove_quota(at: Permitted<Topic>, query: Parameters) -> Done {
-    store(&at, QUOTAS, Some(quota::kind(&query)?), &Value::Null).await
+async fn remove_quota(at: Permitted<Topic>, query: Parameters) -> Result<Accepted, Refusal> {
+    store(&at, QUOTAS, Some(quota::kind(&query)?), &Value::Null).await?;
+    Ok(Accepted::default().warn_if_global(&query))
 }
 
 async fn subscription_rate(at: Permitted<Topic>, query: Parameters) -> Result<Response, Refusal> {
@@ -155,16 +158,22 @@ async fn subscription_rate(at: Permitted<Topic>, query: Parameters) -> Result<Re
     }
 }
 
-async fn set_subscription_rate(at: Permitted<Topic>, Body(given): Body<Value>) -> Result<Accepted, Refusal> {
+async fn set_subscription_rate(
+    at: Permitted<Topic>,
+    query: Parameters,
+    Body(given): Body<Value>,
+) -> Result<Accepted, Refusal> {
     let name = at.params.get("subscription");
     subscription::check(name)?;
     let rate = SUBSCRIPTION_RATE.rule.check(SUBSCRIPTION_RATE.name, given)?;
     store(&at, SUBSCRIPTION_RATES, Some(name), &rate).await?;
-    Ok(Accepted::without(at.target.0.as_str(), policy::unsupported_feature(&at.broker, SUBSCRIPTION_RATE.name, &rate)))
+    let unsupported = policy::unsupported_feature(&at.broker, SUBSCRIPTION_RATE.name, &rate);
+    Ok(Accepted::without(at.target.0.as_str(), unsupported).warn_if_global(&query))
 }
 
-async fn remove_subscription_rate(at: Permitted<Topic>) -> Done {
-    store(&at, SUBSCRIPTION_RATES, Some(at.params.get("subscription")), &Value::Null).await
+async fn remove_subscription_rate(at: Permitted<Topic>, query: Parameters) -> Result<Accepted, Refusal> {
+    store(&at, SUBSCRIPTION_RATES, Some(at.params.get("subscription")), &Value::Null).await?;
+    Ok(Accepted::default().warn_if_global(&query))
 }
 
 async fn stored(at: &Permitted<Topic>, key: &str) -> Result<Option<Value>, Refusal> {

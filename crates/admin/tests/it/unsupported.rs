@@ -81,3 +81,18 @@ async fn missing_apis_are_named() {
         assert!(response.status == 501 && response.reason().contains(feature), "{path}: {}", response.text());
     }
 }
+
+#[tokio::test]
+async fn global_policy_change_warns_that_it_was_local() {
+    let world = World::start().await;
+    world.put(TOPIC, "").await;
+    for (name, value) in [("messageTTL", "5"), ("backlogQuota", "{}"), ("s/dispatchRate", "{}")] {
+        for is_global in [true, false] {
+            let path = format!("{TOPIC}/{name}?isGlobal={is_global}");
+            for response in [world.post(&path, value).await, world.delete(&path).await] {
+                let warning = response.header("warning").map(|text| text.contains("the local policy was changed"));
+                assert_eq!((response.status, warning), (204, is_global.then_some(true)), "{path}");
+            }
+        }
+    }
+}
