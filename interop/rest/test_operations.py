@@ -163,3 +163,10 @@ def test_analysis_of_a_long_backlog_stops_early(single):
     analysis = broker.post(f"{subscription}/analyzeBacklog")
     assert analysis["aborted"]
     assert 0 < analysis["entries"] <= 10_000
+
+
+def test_health_check_redirects_to_the_named_broker(cluster):
+    for asked, named in itertools.product(cluster, cluster):
+        response = asked.ask("GET", "brokers/health", brokerId=named.id)
+        assert response.text == "ok"
+        assert response.url.startswith(f"{named.web}/")

@@ -6,13 +6,15 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use plerion_broker::Move;
+use plerion_broker::{Handle, Move};
 use serde_json::{Value, json};
 
+use crate::api::Shape::{Bool, Int32, Text};
 use crate::api::models::{BROKER, DOCUMENT, DOCUMENTS, NAMES, PROPERTIES};
 use crate::api::{Permission, Routes, delete, get, post, put};
 use crate::app::{App, DONE, Done};
 use crate::permitted::{Cluster, Permitted};
+use crate::query::Parameters;
 use crate::refusal::Refusal;
 
 mod configuration;
@@ -20,9 +22,11 @@ mod health;
 
 pub use configuration::{RestoreError, follow as follow_configuration, restore as restore_configuration};
 
+const UNLOAD_RATE: &str = "maxConcurrentUnloadPerSec";
+
 pub(crate) fn routes() -> Routes {
     let probes = [
-        get("/health", "Write and read a test message", health::check).returns_text(),
+        get("/health", "Write and read a test message", health::check).query(&[("brokerId", Text)]).returns_text(),
         get("/ready", "Check whether the broker accepts clients", ready).returns_text(),
     ];
     let operations = [
@@ -36,7 +40,8 @@ pub(crate) fn routes() -> Routes {
         get("/configuration/runtime", "Get the settings in effect", configuration::runtime).returns(PROPERTIES),
         post("/configuration/{name}/{value}", "Override a dynamic setting", configuration::set),
         delete("/configuration/{name}", "Remove an override", configuration::reset),
-        post("/shutdown", "Shut the broker down gracefully", shut_down),
+        post("/shutdown", "Shut the broker down gracefully; an unload rate above 0 is rejected", shut_down)
+            .query(&[(UNLOAD_RATE, Int32), ("forcedTerminateTopic", Bool)]),
         get("/moves", "List the bundle moves in flight", moves).returns(DOCUMENTS),
         get("/cordoned", "List the cordoned brokers", cordoned).returns(NAMES),
         get("/{cluster}/{broker}/ownedNamespaces", "List a broker's bundles", owned).returns(DOCUMENT),
@@ -90,16 +95,26 @@ async fn backlog_quota_check(at: Permitted<Cluster>) -> Done {
 
 /// Makes sure that the path names this broker.
 fn require_self(at: &Permitted<Cluster>) -> Result<(), Refusal> {
-    let named = at.params.get("broker");
-    if named == at.broker.broker_id() {
+    require_broker(&at.broker, at.params.get("broker"))
+}
+
+/// Checks that this is the broker `named`. The rejection redirects to that broker if it is live.
+fn require_broker(broker: &Handle, named: &str) -> Result<(), Refusal> {
+    if named == broker.broker_id() {
         return Ok(());
     }
-    let is_there = at.broker.cluster_admin().brokers().iter().any(|broker| broker == named);
+    let is_there = broker.cluster_admin().brokers().iter().any(|broker| broker == named);
     Err(Refusal { owner: is_there.then(|| named.into()), ..Refusal::not_found(format!("Broker {named} not found")) })
 }
 
 /// Ends the broker in order: what it serves is handed over first.
-async fn shut_down(at: Permitted<Cluster>, State(app): State<Arc<App>>) -> Done {
+///
+/// Both values of `forcedTerminateTopic` must be accepted: Pulsar's default is true, and `pulsar-admin` sends false.
+async fn shut_down(at: Permitted<Cluster>, query: Parameters, State(app): State<Arc<App>>) -> Done {
+    let rate = query.get(UNLOAD_RATE).filter(|rate| !rate.is_empty()).map_or(Ok(0), str::parse::<i32>);
+    if rate.map_err(|_| Refusal::malformed(format!("{UNLOAD_RATE} must be a 32-bit integer")))? > 0 {
+        return Err(Refusal::unsupported(&format!("Shutdown with {UNLOAD_RATE} above 0")));
+    }
     tracing::info!(broker = at.broker.broker_id(), "shutdown requested via admin API");
     app.options.stop.notify_one();
     DONE

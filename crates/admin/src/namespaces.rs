@@ -7,7 +7,7 @@ use crate::api::Permission::{
 };
 use crate::api::Shape::{Bool, Enum, Int32, Int64, List, Map, Text};
 use crate::api::models::{
-    ACTIONS, BUNDLES, FORCE, GRANTS, HASH_POSITIONS, NAMES, NAMESPACE_POLICIES, PROPERTIES, TOPIC_GRANT,
+    ACTIONS, BUNDLES, FORCE, GRANTS, HASH_POSITIONS, INCLUDE_SYSTEM, NAMES, NAMESPACE_POLICIES, PROPERTIES, TOPIC_GRANT,
 };
 use crate::api::{Routes, delete, get, post, put, route};
 use crate::policy::rules::BOOKIE_AFFINITY;
@@ -46,7 +46,7 @@ pub(crate) fn routes() -> Routes {
 fn lifecycle_routes() -> Routes {
     let listings = [
         get("/topics", "List the topics", life::topics)
-            .query(&[("mode", Enum(&["PERSISTENT", "NON_PERSISTENT", "ALL"]))])
+            .query(&[("mode", Enum(&["PERSISTENT", "NON_PERSISTENT", "ALL"])), INCLUDE_SYSTEM])
             .query(&[("search", Text), ("offset", Int32), ("limit", Int32)])
             .returns(NAMES),
         get("/destinations", "", life::topics).undocumented(),

@@ -27,6 +27,7 @@ mod stats;
 mod storage;
 mod subscriptions;
 
+pub(crate) use life::names;
 pub(crate) use routes::routes;
 pub(crate) use subscriptions::require_no_consumers;
 

@@ -4,6 +4,7 @@ use super::Shape::{Any, Bool, Enum, Id, Int32, Int64, List, Map, Number, Object,
 use super::{Field, Shape};
 
 pub(crate) const FORCE: Field = ("force", Bool);
+pub(crate) const INCLUDE_SYSTEM: Field = ("includeSystemTopic", Bool);
 
 /// An object whose fields are not described.
 pub(crate) const DOCUMENT: Shape = Map(&Any);

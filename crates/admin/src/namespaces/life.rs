@@ -217,7 +217,7 @@ pub(super) async fn topics(at: Permitted<Namespace>, query: Parameters) -> Resul
     if !at.broker.resources().namespaces().exists(&at.target.0).await? {
         return Err(Refusal::not_found(ABSENT));
     }
-    page(at.broker.topic_admin().topics(&at.target.0, kind).await?, &query)
+    page(crate::topics::names(&at, kind, &query).await?, &query)
 }
 
 /// Applies `?search=`, `?offset=` and `?limit=` to full topic names, and counts the matches in a header.

@@ -19,11 +19,25 @@ use crate::query::Parameters;
 use crate::refusal::Refusal;
 use crate::{bundle, relay};
 
+/// Returns the names of a namespace's topics and partitions, with the system topics if `query` asks for them.
+pub(crate) async fn names(
+    at: &Permitted<Namespace>,
+    kind: TopicKind,
+    query: &Parameters,
+) -> Result<Vec<String>, Refusal> {
+    let (admin, namespace) = (at.broker.topic_admin(), &at.target.0);
+    if query.flag("includeSystemTopic") {
+        return Ok(admin.topics_including_system(namespace, kind).await?);
+    }
+    Ok(admin.topics(namespace, kind).await?)
+}
+
 /// Lists the topics and partitions of a namespace, or of its bundle with this `range`.
 pub(super) async fn list(
     at: &Permitted<Namespace>,
     domain: Domain,
     range: Option<&str>,
+    query: &Parameters,
 ) -> Result<Json<Vec<String>>, Refusal> {
     if !at.broker.resources().namespaces().exists(&at.target.0).await? {
         return Err(Refusal::not_found("Namespace does not exist"));
@@ -32,7 +46,7 @@ pub(super) async fn list(
         Domain::Persistent => TopicKind::Persistent,
         Domain::NonPersistent => TopicKind::NonPersistent,
     };
-    let mut names = at.broker.topic_admin().topics(&at.target.0, kind).await?;
+    let mut names = names(at, kind, query).await?;
     if let Some(range) = range {
         let range = bundle::resolve(at, range).await?.range;
         names.retain(|name| range.contains(topic_hash(name)));

@@ -29,12 +29,17 @@ const ATTEMPTS: usize = 60;
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// The full names of the partitioned topics themselves.
-pub(super) async fn list(at: Permitted<Namespace>, domain: Domain) -> Result<Json<Vec<String>>, Refusal> {
+pub(super) async fn list(
+    at: Permitted<Namespace>,
+    domain: Domain,
+    query: Parameters,
+) -> Result<Json<Vec<String>>, Refusal> {
     if !at.broker.resources().namespaces().exists(&at.target.0).await? {
         return Err(Refusal::not_found("Namespace does not exist"));
     }
     let topics = at.broker.resources().topics().list_partitioned(&at.target.0, domain).await?;
-    Ok(Json(topics.keys().map(ToString::to_string).collect()))
+    let include_system = query.flag("includeSystemTopic");
+    Ok(Json(topics.keys().filter(|name| include_system || !name.is_system()).map(ToString::to_string).collect()))
 }
 
 /// How a topic is partitioned: 0 partitions if it is not. With `?checkAllowAutoCreation=true` one that is not there is

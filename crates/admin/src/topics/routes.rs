@@ -10,8 +10,8 @@ use super::{
 use crate::api::Permission::{Consume, TopicAdmin, UseNamespace, UseTopic};
 use crate::api::Shape::{Bool, Enum, Int64, Map, Text};
 use crate::api::models::{
-    ACTIONS, BACKLOG_ANALYSIS, COMPACTION, DOCUMENT, FORCE, GRANTS, MESSAGE_ID, NAMES, PARTITIONED_TOPIC, PARTITIONS,
-    POSITION, PROPERTIES,
+    ACTIONS, BACKLOG_ANALYSIS, COMPACTION, DOCUMENT, FORCE, GRANTS, INCLUDE_SYSTEM, MESSAGE_ID, NAMES,
+    PARTITIONED_TOPIC, PARTITIONS, POSITION, PROPERTIES,
 };
 use crate::api::{Field, Routes, delete, get, post, put};
 use crate::permitted::{Namespace, Permitted};
@@ -35,14 +35,15 @@ pub(crate) fn routes(domain: Domain) -> Routes {
 
 fn listing_routes(domain: Domain) -> Routes {
     let all = move |at: Permitted<Namespace>, query: Parameters| async move {
-        life::list(&at, domain, query.get("bundle").filter(|range| !range.is_empty())).await
+        life::list(&at, domain, query.get("bundle").filter(|range| !range.is_empty()), &query).await
     };
-    let partitioned = move |at: Permitted<Namespace>| partitions::list(at, domain);
-    let of_bundle =
-        move |at: Permitted<Namespace>| async move { life::list(&at, domain, Some(at.params.get("topic"))).await };
+    let partitioned = move |at: Permitted<Namespace>, query: Parameters| partitions::list(at, domain, query);
+    let of_bundle = move |at: Permitted<Namespace>, query: Parameters| async move {
+        life::list(&at, domain, Some(at.params.get("topic")), &query).await
+    };
     let mut routes = vec![
-        get("", "List topics and partitions", all).query(&[("bundle", Text)]),
-        get("/partitioned", "List partitioned topics", partitioned),
+        get("", "List topics and partitions", all).query(&[("bundle", Text), INCLUDE_SYSTEM]),
+        get("/partitioned", "List partitioned topics", partitioned).query(&[INCLUDE_SYSTEM]),
     ];
     if domain == Domain::NonPersistent {
         routes.push(get("/{topic}", "List the topics of the bundle whose range is given as `topic`", of_bundle));

@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use futures::FutureExt;
 use serde_json::json;
 
 use crate::world::World;
@@ -141,4 +142,28 @@ async fn resource_quotas_are_kept_by_bundle() {
     assert_eq!(world.get(&bundle).await.json()["msgRateIn"], json!(50.0));
     assert_eq!(world.get(&format!("{quotas}/public/default/0x00000000_0x50000000")).await.status, 412);
     assert_eq!(world.get(&format!("{quotas}/public/none/0x00000000_0x40000000")).await.status, 404);
+}
+
+#[tokio::test]
+async fn health_check_rejects_an_unknown_broker_id() {
+    let world = World::start().await;
+    let own = world.http.to_string();
+    for (id, status) in [("", 200), (&own, 200), (&format!("http://{own}"), 200), ("absent", 404)] {
+        assert_eq!(world.get(&format!("{B}/health?brokerId={id}")).await.status, status, "{id}");
+    }
+}
+
+#[tokio::test]
+async fn shutdown_with_an_unload_rate_does_not_stop_the_broker() {
+    let world = World::start().await;
+    for (query, status) in [
+        ("?maxConcurrentUnloadPerSec=5", 501),
+        ("?maxConcurrentUnloadPerSec=x", 400),
+        ("?maxConcurrentUnloadPerSec=0&forcedTerminateTopic=false", 204),
+        ("?maxConcurrentUnloadPerSec=-1&forcedTerminateTopic=true", 204),
+        ("", 204),
+    ] {
+        assert_eq!(world.post(&format!("{B}/shutdown{query}"), "").await.status, status, "{query}");
+        assert_eq!(world.stop.notified().now_or_never().is_some(), status == 204, "{query}");
+    }
 }

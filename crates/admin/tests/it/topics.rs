@@ -219,3 +219,22 @@ async fn figures_have_every_name_that_pulsar_gives_them() {
         assert!(missing.is_empty(), "{kind}: {missing:?}");
     }
 }
+
+#[tokio::test]
+async fn system_topics_are_listed_on_request() {
+    let world = World::start().await;
+    let names = ["__change_events", "t"];
+    for name in names {
+        assert_eq!(world.put(&format!("{P}/{name}/partitions"), "1").await.status, 204);
+    }
+    for (path, suffix) in [
+        (P, "-partition-0"),
+        ("/admin/v2/namespaces/public/default/topics", "-partition-0"),
+        (&format!("{P}/partitioned"), ""),
+    ] {
+        let [system, own] = names.map(|name| format!("persistent://public/default/{name}{suffix}"));
+        assert_eq!(world.get(path).await.json(), json!([own]));
+        assert_eq!(world.get(&format!("{path}?includeSystemTopic=false")).await.json(), json!([own]));
+        assert_eq!(world.get(&format!("{path}?includeSystemTopic=true")).await.json(), json!([system, own]));
+    }
+}

@@ -13,13 +13,15 @@ use plerion_metadata::SharedMetadataStore;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 /// A broker that serves both protocols.
 pub(crate) struct World {
     broker: Broker,
     pub(crate) http: SocketAddr,
     pub(crate) ready: Ready,
+    /// Notified by a shutdown request.
+    pub(crate) stop: Arc<Notify>,
     shutdown: oneshot::Sender<()>,
     serving: tokio::task::JoinHandle<std::io::Result<()>>,
     pub(crate) metadata: SharedMetadataStore,
@@ -122,10 +124,11 @@ impl World {
         plerion_admin::restore_configuration(&broker.handle()).await.unwrap();
         let ready = Ready::default();
         let options = Options { ready: ready.clone(), ..Options::default() };
+        let stop = options.stop.clone();
         let (shutdown, stopped) = oneshot::channel();
         let until = async { drop(stopped.await) };
         let serving = tokio::spawn(plerion_admin::serve(broker.handle(), at(listener), options, until));
-        Self { broker, http, ready, shutdown, serving, metadata, ledgers }
+        Self { broker, http, ready, stop, shutdown, serving, metadata, ledgers }
     }
 
     /// Ends the broker and starts another one on the same stores.

@@ -246,4 +246,16 @@ impl TopicAdmin {
         let namespace = namespace.clone();
         self.0.on(0, move |shard| async move { listing::topics(&shard, &namespace, kind).await }).await?
     }
+
+    /// Like [`TopicAdmin::topics`], with the system topics and those of health checks.
+    ///
+    /// # Errors
+    /// [`Failure`] when the stores fail.
+    #[boxed]
+    pub async fn topics_including_system(&self, namespace: &NamespaceName, kind: Kind) -> Result<Vec<String>, Failure> {
+        let namespace = namespace.clone();
+        self.0
+            .on(0, move |shard| async move { listing::with_system_topics(&shard.core, &namespace, kind).await })
+            .await?
+    }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use plerion_resources::names::{Domain, NamespaceName};
+use plerion_resources::names::{Domain, NamespaceName, TopicName};
 
 use crate::shared::failure::Failure;
 use crate::topics::core::Core;
@@ -24,14 +24,32 @@ pub enum Kind {
 
 /// The full names of a namespace's topics, partitions and all, sorted, without those of the system.
 pub(crate) async fn topics(shard: &Rc<Shard>, namespace: &NamespaceName, kind: Kind) -> Result<Vec<String>, Failure> {
+    filtered(&shard.core, namespace, kind, |name| !name.is_system() && !is_health_check(name)).await
+}
+
+/// Like [`topics`], with the system topics.
+pub(crate) async fn with_system_topics(
+    core: &Arc<Core>,
+    namespace: &NamespaceName,
+    kind: Kind,
+) -> Result<Vec<String>, Failure> {
+    filtered(core, namespace, kind, |_| true).await
+}
+
+async fn filtered(
+    core: &Arc<Core>,
+    namespace: &NamespaceName,
+    kind: Kind,
+    is_listed: fn(&TopicName) -> bool,
+) -> Result<Vec<String>, Failure> {
     let mut topics = BTreeSet::new();
     if kind != Kind::NonPersistent {
-        let kept = shard.core.resources.topics().list(namespace, Domain::Persistent).await?;
-        let shown = kept.into_iter().filter(|name| !name.is_system() && !is_health_check(name));
+        let kept = core.resources.topics().list(namespace, Domain::Persistent).await?;
+        let shown = kept.into_iter().filter(is_listed);
         topics.extend(shown.map(|name| name.to_string()));
     }
     if kind != Kind::Persistent {
-        topics.extend(open_anywhere(&shard.core, namespace).await?);
+        topics.extend(open_anywhere(core, namespace).await?);
     }
     Ok(topics.into_iter().collect())
 }
