@@ -11,6 +11,8 @@ use crate::Error;
 /// Each request takes an advisory lock, and PostgreSQL's lock table has a fixed size.
 const MAX_BATCH_REQUESTS: usize = 128;
 const MAX_BATCH_BYTES: usize = 4 << 20;
+/// Splitting a batch of this size would cost more in round trips than it gains.
+const MIN_BATCH_LIMIT: usize = 16;
 
 pub(super) trait Request: Sized + 'static {
     type Output;
@@ -41,15 +43,18 @@ impl<R: Request> Batcher<R> {
     pub(super) fn start(database: Database, concurrency: usize) -> Self {
         let (sender, mut queue) = mpsc::unbounded_channel();
         tokio::task::spawn_local(async move {
-            let mut running = FuturesUnordered::new();
+            let (mut running, mut previous) = (FuturesUnordered::new(), 0);
             loop {
                 tokio::select! {
-                    Some(first) = queue.recv(), if running.len() < concurrency => {
-                        running.push(run(&database, fill_batch::<R>(first, &mut queue)));
-                    }
-                    Some(()) = running.next() => {}
-                    else => return,
-                }
+                                    Some(first) = queue.recv(), if running.len() < concurrency => {
+                                        let limit = batch_limit(previous, 1 + queue.len());
+                let batch = fill_batch::<R>(first, &mut queue, limit);
+                previous = batch.len();
+                running.push(run(&database, batch));
+                                    }
+                                    Some(()) = running.next() => {}
+                                    else => return,
+                                }
             }
         });
         Self(sender)
@@ -68,9 +73,19 @@ pub(super) fn column<'a, R, T>(batch: &'a [R], value: impl Fn(&'a R) -> Option<T
     batch.iter().map(value).collect()
 }
 
-fn fill_batch<R: Request>(first: Queued<R>, queue: &mut mpsc::UnboundedReceiver<Queued<R>>) -> Vec<Queued<R>> {
+/// Evens out the sizes of consecutive batches. Otherwise callers gather in one batch, and the database idles while they
+/// are all at their handlers. A fixed small limit would instead cap the throughput of a database with slow commits.
+fn batch_limit(previous: usize, queued: usize) -> usize {
+    (previous + queued).div_ceil(2).clamp(MIN_BATCH_LIMIT, MAX_BATCH_REQUESTS)
+}
+
+fn fill_batch<R: Request>(
+    first: Queued<R>,
+    queue: &mut mpsc::UnboundedReceiver<Queued<R>>,
+    limit: usize,
+) -> Vec<Queued<R>> {
     let (mut bytes, mut batch) = (first.0.bytes(), vec![first]);
-    while batch.len() < MAX_BATCH_REQUESTS
+    while batch.len() < limit
         && bytes < MAX_BATCH_BYTES
         && let Ok(next) = queue.try_recv()
     {
@@ -96,5 +111,20 @@ async fn run<R: Request>(database: &Database, batch: Vec<Queued<R>>) {
     }
     for ((reply, result), request) in replies.into_iter().zip(results).zip(&requests) {
         let _ = reply.send(result.inspect_err(|error| request.failed(error)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn uneven_batches_are_evened_out() {
+        assert_eq!([batch_limit(4, 60), batch_limit(32, 32)], [32, 32]);
+    }
+
+    #[test]
+    fn small_burst_is_not_split_and_backlog_fills_the_batch() {
+        assert_eq!([batch_limit(0, 16), batch_limit(1, 1000)], [16, MAX_BATCH_REQUESTS]);
     }
 }
