@@ -2,16 +2,29 @@
 
 use bytes::Bytes;
 use plerion_evento_wire::typed::Object;
+use serde_json::Value;
 
 use crate::Error;
+
+/// The JSON parser accepts less nesting than the CBOR one, and an unreadable event would stall every consumer.
+const MAX_DEPTH: usize = 127;
 
 pub(super) fn format(message: &Bytes) -> Result<String, Error> {
     let invalid = |problem: String| Error::Invalid(format!("failed to convert message to JSON: {problem}"));
     let value = Object::decode(message).and_then(|object| object.to_json());
-    let text = value.map_err(|error| invalid(error.to_string()))?.to_string();
-    // The JSON parser accepts less nesting than the CBOR one, and an unreadable event would stall every consumer.
-    serde_json::from_str::<serde_json::Value>(&text).map_err(|error| invalid(error.to_string()))?;
-    Ok(text)
+    let value = value.map_err(|error| invalid(error.to_string()))?;
+    if depth(&value) > MAX_DEPTH {
+        return Err(invalid(format!("values are nested more than {MAX_DEPTH} levels deep")));
+    }
+    serde_json::to_string(&value).map_err(|error| invalid(error.to_string()))
+}
+
+fn depth(value: &Value) -> usize {
+    match value {
+        Value::Array(elements) => 1 + elements.iter().map(depth).max().unwrap_or(0),
+        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
+        _ => 0,
+    }
 }
 
 pub(super) fn parse(text: &str) -> Result<Object, String> {

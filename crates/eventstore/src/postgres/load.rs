@@ -17,24 +17,25 @@ use crate::{Command, Error, History, Load};
 /// from choosing the sequence index for its order.
 const LOAD: &str = "
     SELECT lock.is_held, done.command_name, done.response, head.version, snapshot.aggregate_state,
-        CASE WHEN lock.is_held AND done.response IS NULL THEN ARRAY(
+        CASE WHEN lock.is_held AND done.response IS NULL AND head.version > request.known_version THEN ARRAY(
             SELECT event_message FROM es__events
             WHERE aggregate_id = request.aggregate_id
                 AND event_sequence_number > coalesce(snapshot.event_sequence_number, request.known_version)
             ORDER BY event_sequence_number + 0
-        ) END AS events
+        ) ELSE '{}' END AS events
     FROM unnest($1::uuid[], $2::text[], $3::uuid[], $4::text[], $5::bigint[], $6::boolean[]) WITH ORDINALITY
         AS request (id, lock_key, token, aggregate_id, known_version, uses_snapshot, position)
     CROSS JOIN LATERAL (
         SELECT request.token IS NOT DISTINCT FROM (SELECT token FROM plerion__leases WHERE lock_key = request.lock_key)
         LIMIT 1
     ) AS lock (is_held)
-    CROSS JOIN plerion__version_v1(request.aggregate_id) AS head
+    CROSS JOIN plerion__version_v1(request.aggregate_id, request.known_version) AS head
     LEFT JOIN LATERAL (SELECT * FROM plerion__responses WHERE request_id = request.id LIMIT 1) AS done ON true
     LEFT JOIN LATERAL (
         SELECT * FROM es__snapshot
-        WHERE lock.is_held AND request.uses_snapshot AND aggregate_id = request.aggregate_id
-            AND event_sequence_number > request.known_version AND aggregate_state IS NOT NULL
+        WHERE lock.is_held AND request.uses_snapshot AND (request.known_version = 0 OR head.version > request.known_version)
+            AND aggregate_id = request.aggregate_id AND event_sequence_number > request.known_version
+            AND aggregate_state IS NOT NULL
         LIMIT 1
     ) AS snapshot ON true
     ORDER BY request.position";

@@ -57,26 +57,30 @@ BEGIN
     END LOOP;
 END $$;
 
--- Returns the sequence number of an aggregate's last event, or 0. With a plain max(), the planner may walk the
--- sequence index backwards, which reads the whole table for a new aggregate. Only the aggregate index has this order.
-CREATE OR REPLACE FUNCTION plerion__version_v1(id text) RETURNS TABLE (version bigint) LANGUAGE sql STABLE AS $$
-    SELECT coalesce((
+-- Returns the sequence number of an aggregate's last event, or 0 if it has none from `known` on. Both queries are
+-- written so that only the aggregate index fits: with a plain max(), the planner may walk the sequence index backwards,
+-- which reads the whole table for a new aggregate. The first reads a whole index page, the second only newer entries.
+CREATE OR REPLACE FUNCTION plerion__version_v1(id text, known bigint) RETURNS TABLE (version bigint)
+LANGUAGE sql STABLE AS $$
+    SELECT coalesce(CASE WHEN known = 0 THEN (
         SELECT event_sequence_number FROM es__events WHERE aggregate_id BETWEEN id AND id
         ORDER BY aggregate_id DESC, event_sequence_number DESC LIMIT 1
-    ), 0)
+    ) ELSE (
+        SELECT max(event_sequence_number + 0) FROM es__events
+        WHERE (aggregate_id, event_sequence_number) >= (id, known) AND aggregate_id <= id
+    ) END, 0)
+    LIMIT 1 -- Evaluated once, however often the caller uses the result.
 $$;
 
--- Applies a batch of writes. Each ends its lease, and stores its response and its event if it has them.
+-- Applies a batch of writes. Each ends its lease, and stores its response and its event if it has them. All are checked
+-- against the state before the batch, so at most one per aggregate may have a version; the server's locks ensure that.
 -- Returns for each the event's sequence number, 0 without an event, -1 for a lost lease, or -2 for a conflict.
 CREATE OR REPLACE FUNCTION plerion__write_v1(
     lock_keys text[], tokens uuid[], request_ids uuid[], command_names text[], aggregate_ids text[], versions bigint[],
     names text[], contexts text[], messages text[], snapshots text[], deletes boolean[], responses bytea[]
 ) RETURNS bigint[] LANGUAGE plpgsql SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
-    w record;
-    is_held boolean;
-    outcome bigint;
-    outcomes bigint[] := '{}';
+    outcomes bigint[];
     now_utc timestamp := now() AT TIME ZONE 'UTC';
 BEGIN
     -- Held until the commit is visible, so events become visible in sequence order. The batch is a single statement:
@@ -92,48 +96,44 @@ BEGIN
     FROM (SELECT max(event_sequence_number) AS highest FROM es__events) AS events, event_sequence_number_serial
     WHERE highest >= last_value + is_called::int;
 
-    FOR w IN
-        SELECT * FROM unnest(
-            lock_keys, tokens, request_ids, command_names, aggregate_ids, versions,
-            names, contexts, messages, snapshots, deletes, responses
-        ) AS batch (
-            lock_key, token, request_id, command_name, aggregate_id, version,
-            name, context, message, snapshot, is_delete, response
+    WITH released AS (
+        DELETE FROM plerion__leases WHERE lock_key = ANY (lock_keys) AND token = ANY (tokens)
+        RETURNING token, expires_at > clock_timestamp() AS is_held
+    ), checked AS MATERIALIZED (
+        SELECT w.*, CASE
+            WHEN w.request_id IS NULL THEN 0
+            WHEN w.token IS NOT NULL AND w.token NOT IN (SELECT token FROM released WHERE is_held) THEN -1
+            -- With EXISTS, the planner may hash the whole table.
+            WHEN (SELECT true FROM plerion__responses WHERE request_id = w.request_id) THEN -2
+            WHEN w.version <> (SELECT version FROM plerion__version_v1(w.aggregate_id, w.version)) THEN -2
+            WHEN w.message IS NULL THEN 0
+            ELSE nextval('event_sequence_number_serial')
+        END AS outcome
+        FROM unnest(
+            tokens, request_ids, command_names, aggregate_ids, versions, names, contexts, messages, snapshots, responses
+        ) WITH ORDINALITY AS w (
+            token, request_id, command_name, aggregate_id, version, name, context, message, snapshot, response, position
         )
-    LOOP
-        DELETE FROM plerion__leases WHERE lock_key = w.lock_key AND token = w.token
-        RETURNING expires_at > clock_timestamp() INTO is_held;
+    ), stored_events AS (
+        INSERT INTO es__events (event_sequence_number, context, aggregate_id, event_name, created_at, event_message)
+        SELECT outcome, context, aggregate_id, name, now_utc, message FROM checked WHERE outcome > 0
+    ), stored_responses AS (
+        INSERT INTO plerion__responses (request_id, command_name, response)
+        SELECT request_id, command_name, response FROM checked WHERE outcome >= 0 AND request_id IS NOT NULL
+    ), stored_snapshots AS (
+        INSERT INTO es__snapshot (aggregate_id, aggregate_state, event_sequence_number, updated_at)
+        SELECT aggregate_id, snapshot, outcome, now_utc FROM checked WHERE outcome > 0 AND snapshot IS NOT NULL
+        ON CONFLICT (aggregate_id) DO UPDATE
+        SET aggregate_state = excluded.aggregate_state, event_sequence_number = excluded.event_sequence_number,
+            updated_at = now_utc, deleted_at = NULL
+    )
+    SELECT array_agg(outcome ORDER BY position) INTO outcomes FROM checked;
 
-        IF w.request_id IS NULL THEN
-            outcome := 0;
-        ELSIF w.lock_key IS NOT NULL AND is_held IS NOT TRUE THEN
-            outcome := -1;
-        ELSIF EXISTS (SELECT FROM plerion__responses WHERE request_id = w.request_id)
-            OR w.version <> (SELECT version FROM plerion__version_v1(w.aggregate_id))
-        THEN
-            outcome := -2;
-        ELSIF w.message IS NULL THEN
-            outcome := 0;
-            INSERT INTO plerion__responses (request_id, command_name, response)
-            VALUES (w.request_id, w.command_name, w.response);
-        ELSE
-            outcome := nextval('event_sequence_number_serial');
-            INSERT INTO es__events (event_sequence_number, context, aggregate_id, event_name, created_at, event_message)
-            VALUES (outcome, w.context, w.aggregate_id, w.name, now_utc, w.message);
-            INSERT INTO plerion__responses (request_id, command_name, response)
-            VALUES (w.request_id, w.command_name, w.response);
-            IF w.snapshot IS NOT NULL THEN
-                INSERT INTO es__snapshot (aggregate_id, aggregate_state, event_sequence_number, updated_at)
-                VALUES (w.aggregate_id, w.snapshot, outcome, now_utc)
-                ON CONFLICT (aggregate_id) DO UPDATE
-                SET aggregate_state = w.snapshot, event_sequence_number = outcome, updated_at = now_utc, deleted_at = NULL;
-            END IF;
-            IF w.is_delete THEN
-                UPDATE es__events SET deleted_at = now_utc WHERE aggregate_id = w.aggregate_id AND deleted_at IS NULL;
-                UPDATE es__snapshot SET deleted_at = now_utc WHERE aggregate_id = w.aggregate_id;
-            END IF;
+    FOR i IN 1..cardinality(outcomes) LOOP
+        IF deletes[i] AND outcomes[i] > 0 THEN
+            UPDATE es__events SET deleted_at = now_utc WHERE aggregate_id = aggregate_ids[i] AND deleted_at IS NULL;
+            UPDATE es__snapshot SET deleted_at = now_utc WHERE aggregate_id = aggregate_ids[i];
         END IF;
-        outcomes := outcomes || outcome;
     END LOOP;
     RETURN outcomes;
 END $$;

@@ -141,6 +141,60 @@ fn stale_version_is_rejected_without_a_lock() {
 
 #[test]
 #[ignore = "needs PostgreSQL: tests/engines/run"]
+fn each_write_of_a_batch_has_its_own_outcome() {
+    let schema = Schema::new();
+    with_store(schema.config(), async |store| {
+        let other = EventStore::open(schema.config()).await.unwrap();
+        count(store, &command("stale")).await.unwrap();
+        let (stale, answered) = (Command { lock: None, ..command("stale") }, command("answered"));
+        let request_id = answered.request_id;
+        let commands = [command("first"), command("expired"), stale, answered, command("last")];
+        let transactions = join_all(commands.map(|command| begin(store, command))).await;
+        count(&other, &command("stale")).await.unwrap();
+        count(&other, &Command { request_id, ..command("elsewhere") }).await.unwrap();
+        schema.sql("UPDATE plerion__leases SET expires_at = now() WHERE lock_key = 'expired'").await;
+
+        let everything = Commit { snapshot: Some(commit(0).event.message), deletes_aggregate: true, ..commit(0) };
+        let results = join_all(transactions.into_iter().map(|begun| begun.commit(everything.clone()))).await;
+        assert_eq!(results, [Ok(4), Err(Error::LockLost), Err(Error::Conflict), Err(Error::Conflict), Ok(5)]);
+        let stored = "
+            SELECT aggregate_id FROM es__snapshot WHERE event_sequence_number NOT BETWEEN 1 AND 3 ORDER BY 1;
+            SELECT aggregate_id FROM es__events WHERE deleted_at IS NOT NULL ORDER BY 1;
+            SELECT count(*) FROM plerion__responses;
+            SELECT count(*) FROM plerion__leases";
+        assert_eq!(schema.sql(stored).await, ["first", "last", "first", "last", "5", "0"]);
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: tests/engines/run"]
+fn request_id_repeated_within_a_batch_stores_one_event() {
+    with_store(Schema::new().config(), async |store| {
+        let request_id = Uuid::new_v4();
+        let transactions = join_all(["a", "b"].map(|id| begin(store, Command { request_id, ..command(id) }))).await;
+        let results = join_all(transactions.into_iter().map(|begun| begun.commit(commit(0)))).await;
+        assert!(matches!(results[..], [Ok(_), Err(Error::Conflict)]), "{results:?}");
+        assert_counted(store, 1).await;
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: tests/engines/run"]
+fn history_that_the_database_has_lost_is_not_built_on() {
+    let schema = Schema::new();
+    with_store(schema.config(), async |store| {
+        count(store, &command("a")).await.unwrap();
+        count(store, &command("a")).await.unwrap();
+        let running = begin(store, command("a")).await;
+        schema.sql("DELETE FROM es__events WHERE event_sequence_number = 2").await;
+        assert_eq!(running.commit(commit(2)).await, Err(Error::Conflict));
+        assert_eq!(count(store, &command("a")).await, Err(Error::Conflict));
+        assert_eq!(count(store, &command("a")).await, Ok(commit(1).response));
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: tests/engines/run"]
 fn database_crash_under_load_loses_and_doubles_nothing() {
     let mut server = Server::start();
     with_store(Schema(server.config.clone()).config(), async |store| {
