@@ -47,7 +47,9 @@ pub(crate) struct Spawner(mpsc::UnboundedSender<Option<Job>>);
 impl Spawner {
     /// Starts a task, or drops it if the thread has stopped.
     pub(crate) fn spawn(&self, task: impl AsyncFnOnce(&Context) + Send + 'static) {
-        let _ = self.0.send(Some(Box::new(|context| drop(spawn_local(async move { task(&context).await })))));
+        // Boxed because spawning moves a future several times, and a command's takes kilobytes.
+        let job: Job = Box::new(|context| drop(spawn_local(Box::pin(async move { task(&context).await }))));
+        let _ = self.0.send(Some(job));
     }
 
     /// Starts a task and returns a receiver for its result.

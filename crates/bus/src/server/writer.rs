@@ -50,6 +50,7 @@ impl<'a, W: AsyncWrite + Unpin> Writer<'a, W> {
                 None => {
                     self.encoder.shrink();
                     self.link.wake_writer.notified().await;
+                    self.encoder.reserve(self.link.unwritten_bytes());
                 }
             }
             if self.encoder.remaining() >= BATCH_BYTES {

@@ -77,6 +77,14 @@ impl<'a> Reader<'a> {
         })
     }
 
+    /// Consumes the next item if it is exactly `text` with a one-byte length, as class names are.
+    #[inline]
+    pub(crate) fn consume_text(&mut self, text: &str) -> bool {
+        let [0x78, length, rest @ ..] = self.rest else { return false };
+        let after = rest.strip_prefix(text.as_bytes()).filter(|_| usize::from(*length) == text.len());
+        after.inspect(|after| self.rest = after).is_some()
+    }
+
     pub(crate) fn array(&mut self) -> Result<Length> {
         match self.token()? {
             Token::Array(length) => Ok(length),
@@ -156,7 +164,18 @@ impl<'a> Reader<'a> {
         Text::try_from(self.share(content)).map_err(|_| self.expected("UTF-8 text"))
     }
 
+    /// Most items are short keys and one-byte scalars, which are skipped here without a call.
+    #[inline]
     fn skip_nested(&mut self, depth: usize) -> Result<()> {
+        let length = match *self.rest {
+            [initial @ 0x60..=0x77, ..] => 1 + initial - TEXT,
+            [0..24 | FALSE | TRUE | NULL, ..] => 1,
+            _ => return self.skip_any(depth),
+        };
+        self.take(length.into()).map(drop)
+    }
+
+    fn skip_any(&mut self, depth: usize) -> Result<()> {
         let (initial, mut length) = self.untagged_head()?;
         match (major(initial), length) {
             (BYTES | TEXT, Some(length)) => self.take(length).map(drop),

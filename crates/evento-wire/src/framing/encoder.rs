@@ -76,6 +76,13 @@ impl Encoder {
         self.written
     }
 
+    /// Makes room for about `bytes` of messages, so that the buffer is not copied as it grows.
+    pub fn reserve(&mut self, bytes: usize) {
+        let bytes = bytes.min(MAX_TAIL_BYTES);
+        // The extra part is for the frame headers.
+        self.tail.reserve(bytes + bytes / 16);
+    }
+
     /// Releases the buffers if nothing is queued.
     pub fn shrink(&mut self) {
         if !self.has_remaining() {

@@ -92,19 +92,26 @@ pub(super) fn read_typed<T>(
     reader: &mut Reader<'_>,
     read_value: impl FnOnce(Text, &mut Reader<'_>) -> Result<T>,
 ) -> Result<T> {
+    read_pair(reader, |reader| read_value(Text::read(reader)?, reader))
+}
+
+fn read_pair<T>(reader: &mut Reader<'_>, read_both: impl FnOnce(&mut Reader<'_>) -> Result<T>) -> Result<T> {
     const PAIR: &str = "an array of a class name and a value";
     let mut remaining = match reader.array()? {
         None => None,
         Some(2) => Some(0),
         Some(_) => return Err(reader.expected(PAIR)),
     };
-    let value = read_value(Text::read(reader)?, reader)?;
+    let value = read_both(reader)?;
     if reader.has_next(&mut remaining) { Err(reader.expected(PAIR)) } else { Ok(value) }
 }
 
 pub(crate) fn read_record<T: Typed + Record>(reader: &mut Reader<'_>) -> Result<T> {
-    read_typed(reader, |class, reader| {
-        if class != T::CLASS {
+    read_pair(reader, |reader| {
+        if !reader.consume_text(T::CLASS)
+            && let class = Text::read(reader)?
+            && class != T::CLASS
+        {
             return Err(DecodeError::WrongClass { expected: T::CLASS, found: DecodeError::excerpt(&class) });
         }
         T::read_map(reader)

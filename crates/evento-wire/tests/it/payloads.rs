@@ -94,6 +94,17 @@ fn wrong_class_or_shape_is_an_error() {
 }
 
 #[test]
+fn class_name_matches_in_any_encoding_but_not_as_a_prefix() {
+    let decode = |head: &[u8], suffix: &[u8]| {
+        EventoRequest::decode(&[&[0x82], head, EventoRequest::CLASS.as_bytes(), suffix, &[0xa0]].concat().into())
+    };
+    let length = u8::try_from(EventoRequest::CLASS.len()).unwrap();
+    assert_eq!(decode(&[0x78, length], b""), Ok(EventoRequest::default()));
+    assert_eq!(decode(&[0x79, 0, length], b""), Ok(EventoRequest::default()));
+    assert!(matches!(decode(&[0x78, length + 1], b"2"), Err(DecodeError::WrongClass { .. })));
+}
+
+#[test]
 fn envelope_timeout_applies_its_unit() {
     let timeout =
         |timeout, unit: &str| EventoRequest { timeout, unit: unit.into(), ..Default::default() }.timeout_duration();
