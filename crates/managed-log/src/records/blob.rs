@@ -1,6 +1,5 @@
 //! Large payloads, written in chunks so that they do not delay the records appended meanwhile.
 
-use std::collections::VecDeque;
 use std::rc::Rc;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -12,8 +11,6 @@ use crate::Error;
 use crate::codec::{self, Put, Take};
 
 const VERSION: u8 = 1;
-/// Other records share a flush with these chunks and wait for them to be written.
-const MAX_CHUNKS_IN_FLIGHT: usize = 1;
 
 /// The location of a large payload. Replay skips blobs: store [`Blob::encode`] in a record to find one again.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,15 +69,12 @@ impl RecordLog {
         self.blobs_in_flight.borrow_mut().push(Rc::downgrade(&trim_guard));
 
         let mut blob = Blob { len: payload.remaining(), chunks: Vec::new() };
-        let mut in_flight = VecDeque::new();
-        loop {
-            while payload.has_remaining() && in_flight.len() < MAX_CHUNKS_IN_FLIGHT {
-                let chunk = payload.copy_to_bytes(payload.remaining().min(MAX_PART_BYTES));
-                in_flight.push_back(self.writer.enqueue(Kind::BlobChunk, chunk));
-            }
-            let Some(oldest) = in_flight.pop_front() else { return Ok(blob) };
-            blob.chunks.push(oldest.await?);
+        // One chunk at a time: other records share a flush with it and wait for it to be written.
+        while payload.has_remaining() {
+            let chunk = payload.copy_to_bytes(payload.remaining().min(MAX_PART_BYTES));
+            blob.chunks.push(self.writer.enqueue(Kind::BlobChunk, chunk).await?);
         }
+        Ok(blob)
     }
 
     /// Reads one chunk of a blob.
