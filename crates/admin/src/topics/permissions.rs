@@ -35,6 +35,7 @@ async fn change(at: &Permitted<Topic>, mut change: impl FnMut(&mut AuthPolicies)
     };
     let updated = at.broker.resources().namespaces().update(at.target.0.namespace(), update).await;
     updated.map_err(|error| Refusal::from(error).or_not_found(ABSENT))?;
+    at.broker.policies_changed(at.target.0.namespace()).await?;
     DONE
 }
 

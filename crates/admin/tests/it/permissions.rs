@@ -102,3 +102,12 @@ async fn bulk_grants_need_an_administrator_of_the_topics() {
         assert_eq!(status(&world, "admin", "POST", path, &body("public/default")).await, 401, "{path}");
     }
 }
+
+#[tokio::test]
+async fn topic_grant_and_revocation_apply_to_the_next_request() {
+    let world = secured().await;
+    for (method, body, expected) in [("POST", r#"["consume"]"#, 200), ("DELETE", "", 401)] {
+        assert_eq!(status(&world, "admin", method, "persistent/t/n/a/permissions/stranger", body).await, 204);
+        assert_eq!(status(&world, "stranger", "GET", "persistent/t/n/a/subscriptions", "").await, expected);
+    }
+}
