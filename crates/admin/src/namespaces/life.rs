@@ -155,6 +155,11 @@ pub(super) async fn delete(at: Permitted<Namespace>, query: Parameters) -> Done 
         mark_deleted(broker, namespace, false).await?;
         return Err(Refusal::conflict("Cannot delete non empty namespace"));
     }
+    // As in Pulsar, system topics do not keep a namespace from being deleted.
+    let unlisted = broker.resources().topics().list(namespace, Domain::Persistent).await?;
+    for topic in unlisted.iter().filter(|topic| topic.is_system()) {
+        delete_topic(at.by(), topic).await?;
+    }
     broker.cluster_admin().unload_namespace(namespace).await.or_else(absent_is_fine)?;
     forget(broker, namespace).await?;
     DONE

@@ -139,6 +139,7 @@ async fn a_deleted_namespace_leaves_no_rows() {
     for namespace in ["gone", "gone-not"] {
         world.put(&format!("/admin/v2/persistent/public/{namespace}/t/subscription/s"), "").await;
     }
+    assert_eq!(world.put("/admin/v2/persistent/public/gone/__change_events", "").await.status, 204);
     let rows = world.rows("/").await;
     assert!(rows.iter().any(|row| row.starts_with("/plerion/bundles/public/gone/")), "{rows:?}");
     assert_eq!(world.delete("/admin/v2/persistent/public/gone/t?force=true").await.status, 204);
