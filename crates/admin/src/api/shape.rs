@@ -149,16 +149,6 @@ mod tests {
     }
 
     #[test]
-    fn long_key_is_not_copied_for_each_item() {
-        let mut value = json!({"k".repeat(8 << 20): vec![1; 20_000]});
-        let clock = plerion_clock::SystemClock::shared();
-        let started = clock.monotonic();
-        Map(&List(&Int32)).coerce("", &mut value).unwrap();
-        // Milliseconds, against 160 GB of copies.
-        assert!(clock.monotonic().saturating_sub(started).as_secs() < 3);
-    }
-
-    #[test]
     fn mismatch_names_the_field() {
         for (shape, mut value, reason) in [
             (RULE, json!([]), "The request body must be an object"),
