@@ -16,6 +16,7 @@ use crate::app::{App, DONE, Done};
 use crate::permitted::{Cluster, Permitted};
 use crate::query::Parameters;
 use crate::refusal::Refusal;
+use crate::unsupported::Accepted;
 
 mod configuration;
 mod health;
@@ -40,7 +41,7 @@ pub(crate) fn routes() -> Routes {
         get("/configuration/runtime", "Get the settings in effect", configuration::runtime).returns(PROPERTIES),
         post("/configuration/{name}/{value}", "Override a dynamic setting", configuration::set),
         delete("/configuration/{name}", "Remove an override", configuration::reset),
-        post("/shutdown", "Shut the broker down gracefully; an unload rate above 0 is rejected", shut_down)
+        post("/shutdown", "Shut the broker down gracefully; the parameters have no effect", shut_down)
             .query(&[(UNLOAD_RATE, Int32), ("forcedTerminateTopic", Bool)]),
         get("/moves", "List the bundle moves in flight", moves).returns(DOCUMENTS),
         get("/cordoned", "List the cordoned brokers", cordoned).returns(NAMES),
@@ -110,14 +111,11 @@ fn require_broker(broker: &Handle, named: &str) -> Result<(), Refusal> {
 /// Ends the broker in order: what it serves is handed over first.
 ///
 /// Both values of `forcedTerminateTopic` must be accepted: Pulsar's default is true, and `pulsar-admin` sends false.
-async fn shut_down(at: Permitted<Cluster>, query: Parameters, State(app): State<Arc<App>>) -> Done {
-    let rate = query.get(UNLOAD_RATE).filter(|rate| !rate.is_empty()).map_or(Ok(0), str::parse::<i32>);
-    if rate.map_err(|_| Refusal::malformed(format!("{UNLOAD_RATE} must be a 32-bit integer")))? > 0 {
-        return Err(Refusal::unsupported(&format!("Shutdown with {UNLOAD_RATE} above 0")));
-    }
+async fn shut_down(at: Permitted<Cluster>, query: Parameters, State(app): State<Arc<App>>) -> Accepted {
+    let is_paced = query.get(UNLOAD_RATE).is_some_and(|rate| !rate.parse().is_ok_and(|rate: i32| rate <= 0));
     tracing::info!(broker = at.broker.broker_id(), "shutdown requested via admin API");
     app.options.stop.notify_one();
-    DONE
+    Accepted::without(&at.broker.broker_id(), is_paced.then_some(UNLOAD_RATE))
 }
 
 /// The bundles on their way from one broker to another, in the whole cluster.

@@ -154,16 +154,17 @@ async fn health_check_rejects_an_unknown_broker_id() {
 }
 
 #[tokio::test]
-async fn shutdown_with_an_unload_rate_does_not_stop_the_broker() {
+async fn shutdown_warns_that_an_unload_rate_has_no_effect() {
     let world = World::start().await;
-    for (query, status) in [
-        ("?maxConcurrentUnloadPerSec=5", 501),
-        ("?maxConcurrentUnloadPerSec=x", 400),
-        ("?maxConcurrentUnloadPerSec=0&forcedTerminateTopic=false", 204),
-        ("?maxConcurrentUnloadPerSec=-1&forcedTerminateTopic=true", 204),
-        ("", 204),
+    for (query, warns) in [
+        ("?maxConcurrentUnloadPerSec=5", true),
+        ("?maxConcurrentUnloadPerSec=x", true),
+        ("?maxConcurrentUnloadPerSec=0&forcedTerminateTopic=false", false),
+        ("?maxConcurrentUnloadPerSec=-1&forcedTerminateTopic=true", false),
+        ("", false),
     ] {
-        assert_eq!(world.post(&format!("{B}/shutdown{query}"), "").await.status, status, "{query}");
-        assert_eq!(world.stop.notified().now_or_never().is_some(), status == 204, "{query}");
+        let response = world.post(&format!("{B}/shutdown{query}"), "").await;
+        assert_eq!((response.status, response.header("warning").is_some()), (204, warns), "{query}");
+        assert!(world.stop.notified().now_or_never().is_some(), "{query}");
     }
 }
