@@ -15,6 +15,7 @@ use self::policies::Policies;
 use self::relayed_calls::RelayedCall;
 use self::replicas::Replicas;
 use self::requests::Incoming;
+use self::resends::Resends;
 use self::session::{Identity, Peer, Phase, Session};
 use crate::config::Config;
 use crate::event::{EventBus, Node};
@@ -34,6 +35,7 @@ mod policies;
 mod relayed_calls;
 mod replicas;
 mod requests;
+mod resends;
 mod session;
 #[cfg(test)]
 mod tests;
@@ -72,6 +74,7 @@ pub(crate) struct Router {
     cluster: ClusterRegistry,
     admission: Admission<Incoming>,
     calls: CorrelationStore,
+    resends: Resends,
     relayed_calls: BTreeMap<(SessionId, Uuid), RelayedCall>,
     /// Enabled sessions without discovery, with the time at which they become ready anyway.
     starting: BTreeMap<SessionId, Millis>,
@@ -100,6 +103,7 @@ impl Router {
             cluster: ClusterRegistry::new(config.pick_strategy, now),
             admission: Admission::new(config.capacity.clone()),
             calls: CorrelationStore::default(),
+            resends: Resends::default(),
             relayed_calls: BTreeMap::new(),
             starting: BTreeMap::new(),
             parked: Vec::new(),
@@ -166,6 +170,7 @@ impl Router {
         self.expire_queued();
         self.expire_calls();
         let now = self.now;
+        self.resends.expire(now);
         self.drop_relayed_calls(|call| call.deadline <= now);
         while let Some(session) = self.unconfirmed.pop_first() {
             self.ping(session);

@@ -80,7 +80,7 @@ async fn apply_inputs(shared: Rc<Shared>, mut local_outcomes: mpsc::UnboundedRec
     loop {
         tokio::select! {
             Some(command) = shared.next_command() => shared.update(command),
-            Some(outcome) = local_outcomes.recv() => shared.update(|engine| engine.router.outbox.push_back(outcome)),
+            Some(outcome) = local_outcomes.recv() => shared.update(|engine| engine.router.local_outcome(outcome)),
             else => return,
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use plerion_bus::Bus;
-use plerion_bus_client::Outcome;
+use plerion_bus_client::{Call, Outcome};
 use plerion_clock::SystemClock;
 use plerion_cluster::ServiceSpec;
 use plerion_cluster::testing::TestMember;
@@ -119,6 +119,41 @@ async fn running_service_command_survives_moves() {
         shop.respond(&request, notified("mail")).await;
     });
     assert_eq!((event, fetch(&caller, "*", 0, 10).await.len()), (notified("mail"), 1));
+}
+
+#[tokio::test]
+async fn service_command_follows_a_handler_that_changes_broker_during_the_lock_wait() {
+    let (disk, boot_id) = (Disk::new(), uuid::Uuid::new_v4());
+    let [a, b, c] = start(&disk, None).await;
+    a.take_over().await;
+    let (caller, _first) = (a.server.caller().await, Peer::join_as_process(&b.server, "shop-1", boot_id).await);
+    a.await_handler().await;
+    let (started, mut has_started) = tokio::sync::mpsc::unbounded_channel();
+    let holder = a.server.service("holder").service_command("Hold", move |_| {
+        started.send(()).unwrap();
+        std::future::pending()
+    });
+    let holder = holder.connect().await.unwrap();
+    let hold = ServiceCommandMessage { lock_id: Some("key".into()), ..Default::default() };
+    let _ = join!(caller.call(Call::enveloped("Hold", &hold)), async {
+        has_started.recv().await;
+        let (event, _second) = join!(send(&caller, notify(Some("key"))), async {
+            a.server.wait_for("/requests", "/1/payloadType", NOTIFY).await;
+            let mut second = Peer::join_as_process(&c.server, "shop-1", boot_id).await;
+            let broker = c.server.get("/status").await["broker"].take();
+            for observer in [&a, &b] {
+                observer.server.wait_for("/nodes", "/2/broker", broker.clone()).await;
+                observer.await_handler().await;
+            }
+            drop(holder);
+            let request = second.request().await;
+            // The command no longer depends on the broker where it began to wait.
+            eventually(async || (b.server.bus.facade().metrics().pending_calls == 0).then_some(())).await;
+            second.respond(&request, notified("mail")).await;
+            second
+        });
+        assert_eq!(event, notified("mail"));
+    });
 }
 
 #[tokio::test]

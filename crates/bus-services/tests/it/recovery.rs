@@ -51,6 +51,26 @@ async fn service_command_is_sent_again_to_the_same_process_only() {
 }
 
 #[tokio::test]
+async fn service_command_is_not_sent_again_if_its_response_arrives_during_the_lock_wait() {
+    let (server, boot_id) = (Server::start().await, Uuid::new_v4());
+    let (caller, command) = (server.caller().await, notify(Some("a")));
+    let first = lose_handler(&caller, Peer::join_as_process(&server, "shop-1", boot_id).await, &command).await;
+
+    let mut shop = Peer::join_as_process(&server, "shop-1", boot_id).await;
+    join!(send(&caller, add("a")), async {
+        let holder = shop.request().await;
+        let (event, ()) = join!(send(&caller, command), async {
+            server.wait_for("/requests", "/1/payloadType", NOTIFY).await;
+            shop.respond(&first, notified("mail")).await;
+            shop.respond(&holder, count(&holder)).await;
+        });
+        assert_eq!(event, notified("mail"));
+    });
+    assert_eq!(join!(send(&caller, add("a")), shop.serve(count)).1.payload_type, ADD);
+    assert_eq!(fetch(&caller, "mail", 0, 10).await.len(), 1);
+}
+
+#[tokio::test]
 async fn service_command_whose_handler_leaves_during_the_lock_wait_goes_to_another() {
     let server = Server::start().await;
     let (mut first, caller) = (Peer::join(&server, "shop-1").await, server.caller().await);

@@ -50,7 +50,24 @@ impl Handoffs {
             router.remove_owed(earlier.destination.session);
         }
         dispatch.request.body = body;
+        if dispatch.pinned && dispatch.destination.interception.is_some() {
+            return self.resend_intercepted(dispatch, router);
+        }
         router.handle(ToRouter::Dispatch(dispatch));
+    }
+
+    /// Starts a retry that the response to the earlier attempt may have crossed on the link.
+    fn resend_intercepted(&self, mut dispatch: Dispatch, router: &mut Router) {
+        let (id, destination) = (dispatch.request.id, &mut dispatch.destination);
+        if destination.instance.as_ref().is_some_and(|instance| self.unkept.contains_key(instance)) {
+            destination.boot = None;
+        }
+        router.handle(ToRouter::Dispatch(dispatch));
+        for (_, _, report) in self.unacknowledged.iter().filter(|(_, reported, _)| *reported == id) {
+            if let ToClaims::Response { from: Source::Node(instance), body, .. } = report {
+                router.response_crossed_retry(instance, body);
+            }
+        }
     }
 
     /// Keeps a report for later bindings, and returns the message for the current one.

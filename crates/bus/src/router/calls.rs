@@ -8,6 +8,7 @@ use plerion_evento_wire::{Failure, Request, Response, Text};
 use uuid::Uuid;
 
 use super::cluster::Pick;
+use super::resends::Clearance;
 use super::{Action, Mode, Outbound, Router, SessionMessage};
 use crate::call::{Call, CallError, CallResults, Target};
 use crate::failure;
@@ -90,11 +91,17 @@ impl Router {
         let pick = match &pending.call.target {
             Target::Instance(instance) => self.pick_instance(instance),
             Target::AnyHandler => self.pick(&pending.call.payload_type),
-            Target::Process { instance, boot, pinned } => {
-                let pick = self.pick_instance(instance);
-                let is_same = self.destination(pick).is_some_and(|current| current.boot == *boot);
-                if is_same && (*pinned || self.connections.is_enabled(instance)) { pick } else { Pick::None }
+            Target::Process { instance, boot, pinned: false } if self.connections.is_enabled(instance) => {
+                self.pick_process(instance, *boot)
             }
+            Target::Process { pinned: false, .. } => Pick::None,
+            Target::Process { instance, boot, pinned: true } => match self.resends.take(pending.call.id) {
+                Clearance::Responded(response) => return drop(pending.results.send(Ok(response))),
+                Clearance::Connection(session) if self.pick_process(instance, *boot) == Pick::Node(session) => {
+                    Pick::Node(session)
+                }
+                Clearance::Connection(_) | Clearance::Ended => Pick::None,
+            },
         };
         let Some(Destination { instance: Some(instance), session, .. }) = self.destination(pick) else {
             let failure = match &pending.call.target {
@@ -114,6 +121,14 @@ impl Router {
         }
         self.admission.add_owed(session);
         self.calls.sent.insert(id, Sent { pending, instance, session });
+    }
+
+    /// Finds a process on this broker only. Relayed by another, a response could be lost with the link after the process
+    /// has been told that it was delivered.
+    fn pick_process(&self, instance: &str, boot: Option<Uuid>) -> Pick {
+        let pick = self.pick_instance(instance);
+        let is_same = |current: Destination| current.boot == boot && current.session.broker() == self.home();
+        if self.destination(pick).is_some_and(is_same) { pick } else { Pick::None }
     }
 
     /// Returns whether a call was waiting for this response from this instance.

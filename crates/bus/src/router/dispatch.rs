@@ -12,7 +12,8 @@ use crate::failpoint::{self, Step};
 use crate::failure;
 use crate::local::{LateResponse, LocalRequest, LocalRun, LocalWork};
 use crate::message::{
-    Destination, Dispatch, Envelope, Incarnation, Interception, Late, Permit, Route, Semantics, SessionId, ToClaims,
+    Destination, Dispatch, Envelope, Incarnation, Interception, Late, Name, Permit, Route, Semantics, SessionId,
+    ToClaims,
 };
 
 impl Router {
@@ -81,6 +82,10 @@ impl Router {
         if node.is_some_and(|node| node.session.broker() != self.home()) {
             return self.reroute(&dispatch);
         }
+        if let Some(instance) = dispatch.destination.instance.clone().filter(|_| dispatch.pinned) {
+            let Some(node) = node else { return self.reroute(&dispatch) };
+            self.resends.watch(dispatch.request.id, instance, node.session, dispatch.request.deadline);
+        }
         let body = std::mem::take(&mut dispatch.request.body);
         let Dispatch { request, destination, pinned, is_retry } = &dispatch;
         let (id, run) = (request.id, destination.session);
@@ -100,6 +105,21 @@ impl Router {
             target: destination.instance.clone().map_or(Target::AnyHandler, process),
         };
         self.output.local_runs.push(LocalRun { handler, work: LocalWork::Request(request, dispatch.into()), id: run });
+    }
+
+    /// Handles a report of a local handler.
+    pub(crate) fn local_outcome(&mut self, outcome: Envelope) {
+        if let Envelope::Claims(id, _) = &outcome {
+            self.resends.take(*id);
+        }
+        self.outbox.push_back(outcome);
+    }
+
+    /// Applies a response that was read before the dispatch of its request's retry arrived.
+    pub(crate) fn response_crossed_retry(&mut self, instance: &Name, body: &Bytes) {
+        if let Ok(Message::Response(response)) = Message::decode(body) {
+            self.resends.observe(instance, &response);
+        }
     }
 
     pub(super) fn run_late(&mut self, Late { id, payload_type, run, memo, body, .. }: Late) {

@@ -178,6 +178,7 @@ impl Router {
         let id = response.correlation_id;
         // Only the server states an outcome. A handler that passes on the refusal of a nested request did run.
         let states_outcome = response.failure.as_ref().is_some_and(|failure| failure.outcome.is_some());
+        self.resends.observe(&instance, &response);
         if !self.complete_call(&instance, response) {
             let body = if states_outcome { failure::strip_outcome(body) } else { body };
             self.counters.reencoded += u64::from(states_outcome);
