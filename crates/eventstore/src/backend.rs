@@ -10,6 +10,8 @@ use crate::{Command, Commit, History};
 
 /// A fetch stops after the event that brings it to this size.
 pub(crate) const MAX_FETCH_BYTES: usize = 16 << 20;
+/// A longer history would not fit in the bus message that carries it to its handler.
+pub(crate) const MAX_HISTORY_BYTES: usize = 256 << 20;
 
 /// The result of looking up a command.
 #[derive(Serialize, Deserialize)]

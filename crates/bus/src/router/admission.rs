@@ -14,7 +14,10 @@ use crate::config::Capacity;
 use crate::message::{Permit, SessionId};
 
 const MAX_RUNNING_BYTES: usize = 256 << 20;
-const MAX_QUEUED_BYTES: usize = 64 << 20;
+/// Beyond this a connection that queues a request is paused.
+const SATURATION_BYTES: usize = 64 << 20;
+/// Pausing alone is no bound, because each connection has queued a message by then.
+const MAX_QUEUED_BYTES: usize = 1 << 30;
 /// Requests that one connection may queue beyond the capacity: more than fit in the read that precedes its pause.
 const MAX_OVERFLOW: usize = 4096;
 
@@ -113,11 +116,14 @@ impl<T> Admission<T> {
         {
             return Decision::Run(request, permit);
         }
-        if backlog.count >= self.limits.queue.saturating_add(MAX_OVERFLOW) || backlog.bytes >= MAX_RUNNING_BYTES {
+        if backlog.count >= self.limits.queue.saturating_add(MAX_OVERFLOW)
+            || backlog.bytes >= MAX_RUNNING_BYTES
+            || self.queued.bytes + bytes > MAX_QUEUED_BYTES
+        {
             return Decision::Refused(request);
         }
         self.queued.add(bytes);
-        let is_saturated = self.queued.count > self.limits.queue || self.queued.bytes > MAX_QUEUED_BYTES;
+        let is_saturated = self.queued.count > self.limits.queue || self.queued.bytes > SATURATION_BYTES;
         self.queues.entry(session).or_default().push_back((request, bytes));
         self.update(session, |lane| {
             lane.queued.add(bytes);

@@ -4,7 +4,7 @@ use std::collections::hash_map::Entry;
 
 use foldhash::{HashMap, HashSet};
 use plerion_evento_wire::names::SERVER_BUNDLE_ID;
-use plerion_evento_wire::{Failure, Request, Response, Text};
+use plerion_evento_wire::{Failure, Limits, Request, Response, Text};
 use uuid::Uuid;
 
 use super::cluster::Pick;
@@ -113,6 +113,11 @@ impl Router {
             return pending.refuse(failure);
         };
         let (id, body) = (pending.call.id, pending.request(&self.config.server_instance_id).encode());
+        // The node would close its connection, and with it end its other requests.
+        let limit = Limits::default().max_message;
+        if body.len() > limit {
+            return pending.refuse(failure::illegal_state(&format!("request of {} bytes exceeds {limit}", body.len())));
+        }
         if session.broker() == self.home() {
             self.output.act(session, Action::Send(Outbound::Request { id, body }));
         } else {

@@ -86,3 +86,15 @@ fn connection_that_owes_a_response_is_refused_instead_of_paused() {
     admission.remove_owed(session);
     assert_eq!(admission.flow_changes, [(session, true)]);
 }
+
+#[test]
+fn queued_bytes_are_bounded_across_connections() {
+    let mut admission = admission();
+    let mut submit = |session, bytes| {
+        admission.open(local(session));
+        admission.submit(local(session), session, bytes)
+    };
+    assert!(matches!(submit(3, 200 << 20), Decision::Run(..)));
+    assert!((4..9).all(|session| submit(session, 200 << 20) == Decision::Saturated));
+    assert_eq!([submit(9, 200 << 20), submit(10, 1)], [Decision::Refused(9), Decision::Saturated]);
+}

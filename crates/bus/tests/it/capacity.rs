@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use plerion_bus::{Call, Durability, Target};
+use plerion_bus::{Call, CallError, Durability, Target};
 use plerion_evento_wire::{Outcome, Request};
 
 use crate::facade::call;
@@ -157,6 +157,15 @@ async fn call_that_was_never_written_to_a_lost_handler_goes_to_another() {
     other.send(response.clone()).await;
     assert_eq!(queued.response().await, Ok(response));
     server.logged(&[r#"forward_retry attempt=1 payloadType="Work" state backoffMs"#]).await;
+}
+
+#[tokio::test]
+async fn call_above_the_message_limit_is_not_sent() {
+    let server = Server::start().await;
+    let mut handler = server.handler("handler").await;
+    let huge = Call { payload: vec![0; 256 << 20].into(), ..call("handler", 0) };
+    assert!(matches!(server.facade().call(huge).response().await, Err(CallError::NotSent(_))));
+    handler.assert_quiet().await;
 }
 
 #[tokio::test]

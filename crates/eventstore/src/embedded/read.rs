@@ -5,7 +5,7 @@ use plerion_managed_log::records::RecordLog;
 
 use super::index::Index;
 use super::record::Record;
-use crate::backend::{Loaded, MAX_FETCH_BYTES};
+use crate::backend::{Loaded, MAX_FETCH_BYTES, MAX_HISTORY_BYTES};
 use crate::{Command, ContextFilter, Error, History, Load, StoredEvent};
 
 /// Finds the command's stored response, or follows its aggregate's events back to a snapshot or to `known_version`.
@@ -21,12 +21,17 @@ pub(super) async fn load(
     }
     let mut next = command.stream().map(|id| index.head(id)).transpose()?.flatten();
     let mut history = History { version: next.map_or(0, |head| head.sequence), ..History::default() };
+    let mut bytes = 0;
     while let Some(link) = next.filter(|link| link.sequence > known_version) {
         let record = Record::read(log, link).await?;
         // Histories are cached, and a slice would keep the log's whole read buffer alive.
         if let Some(snapshot) = record.snapshot.filter(|_| command.load != Load::AllEvents) {
             history.snapshot = Some(Bytes::copy_from_slice(&snapshot));
             break;
+        }
+        bytes += record.message.len();
+        if bytes > MAX_HISTORY_BYTES {
+            return Err(Error::Invalid(format!("the aggregate's history exceeds {MAX_HISTORY_BYTES} bytes")));
         }
         history.events.push(Bytes::copy_from_slice(&record.message));
         next = record.previous;

@@ -162,3 +162,17 @@ fn unused_store_creates_no_index() {
     with_store(disk.boot(), async |store| store.close().await);
     assert!(!disk.index_path().try_exists().unwrap());
 }
+
+#[test]
+fn history_that_fits_no_message_is_rejected() {
+    let (mut disk, mut large) = (Disk::new(), commit(0));
+    (large.event.message, large.snapshot) = (vec![0; 33 << 20].into(), Some(message(0)));
+    with_store(boot_on(&mut disk, &MemoryStore::new()), async |store| {
+        for _ in 0..8 {
+            begin(store, command("a")).await.commit(large.clone()).await.unwrap();
+        }
+        let everything = Command { load: plerion_eventstore::Load::AllEvents, ..command("a") };
+        assert!(matches!(count(store, &everything).await, Err(Error::Invalid(_))));
+        count(store, &command("a")).await.unwrap();
+    });
+}
