@@ -9,9 +9,12 @@ use plerion_managed_log::records::Blob;
 
 use super::peers::ChunkError;
 use super::shared::Shared;
-use crate::message::Name;
+use crate::message::{Millis, Name};
+use crate::partition::bundle_name;
 
 const RETRY_DELAY: Duration = Duration::from_millis(10);
+/// How long a failing read is retried. The connection's other messages wait meanwhile.
+const READ_ERROR_RETRY_MS: Millis = 5_000;
 /// After this long the caller's connection is closed, and its next one gets the response again.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -49,10 +52,18 @@ pub(super) async fn read_local(
     location: Bytes,
     index: usize,
 ) -> Result<Bytes, ChunkError> {
-    let log = shared.log(partition).ok_or(ChunkError::Unavailable)?;
     let blob = Blob::decode(location).ok_or_else(|| ChunkError::Unreadable("invalid location".into()))?;
-    log.read_chunk(&blob, index).await.map_err(|error| match log.failure() {
-        Some(_) if shared.peers.get().is_some() => ChunkError::Unavailable,
-        _ => ChunkError::Unreadable(error.to_string().into()),
-    })
+    let retry_until = shared.now() + READ_ERROR_RETRY_MS;
+    loop {
+        let log = shared.log(partition).ok_or(ChunkError::Unavailable)?;
+        match log.read_chunk(&blob, index).await {
+            Ok(chunk) => return Ok(chunk),
+            Err(_) if log.failure().is_some() && shared.peers.get().is_some() => return Err(ChunkError::Unavailable),
+            Err(error) if error.is_retryable() && shared.now() < retry_until => {
+                log_event!(debug, "stored_response_read_retry", partition = bundle_name(partition), %error);
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+            Err(error) => return Err(ChunkError::Unreadable(error.to_string().into())),
+        }
+    }
 }

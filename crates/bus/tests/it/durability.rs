@@ -8,7 +8,7 @@ use plerion_clock::SystemClock;
 use plerion_evento_wire::names::payload;
 use plerion_evento_wire::{HandlerKind, Outcome, Request, Response};
 use plerion_ledger::LedgerId;
-use plerion_ledger::disk::sim::Machine;
+use plerion_ledger::disk::sim::{Faults, Machine};
 use plerion_ledger::embedded::{self, EmbeddedStore};
 use plerion_metadata::{Fate, FaultyStore};
 use rand::SeedableRng;
@@ -201,6 +201,31 @@ async fn large_response_is_streamed_from_the_log_until_it_expires_and_is_trimmed
     drop((caller, handler));
     server.assert_no_leak().await;
     assert!(eventually(|| stored_ledgers(&server).iter().all(|ledger| !old_ledgers.contains(ledger))).await);
+}
+
+#[tokio::test]
+async fn failed_read_of_a_large_response_is_retried_for_a_while() {
+    let (mut server, machine) = (Server::start().await, Machine::default());
+    reboot(&mut server, &machine, 0).await;
+    let (mut caller, mut handler) = server.pair().await;
+    let work = caller.hand_over(request("Work"), &mut handler).await;
+    let large = Response { payload: Some(vec![7; 600_000].into()), ..success(&work) };
+    handler.send(large.clone()).await;
+    assert!(caller.response().await == large);
+
+    reboot(&mut server, &machine, 0).await;
+    let mut other = server.join(hello("other")).await;
+    machine.set_faults(Faults { failing_reads: Some(std::io::ErrorKind::Other), ..Faults::default() });
+    other.send(work.clone()).await;
+    server.logged(&["stored_response_read_retry partition error"]).await;
+    server.advance(5_000);
+    assert_failure(other.response().await, Outcome::Indeterminate, "storage is unavailable");
+
+    let retries = server.times_logged("stored_response_read_retry");
+    other.send(work).await;
+    assert!(eventually(|| server.times_logged("stored_response_read_retry") > retries).await);
+    machine.set_faults(Faults::default());
+    assert!(other.response().await == large);
 }
 
 #[tokio::test]
