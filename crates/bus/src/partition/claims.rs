@@ -134,6 +134,10 @@ impl Claims {
 
     fn retry(&mut self, mut request: Request, route: Route, outcome: Outcome, now: Millis, effects: &mut Effects) {
         let id = request.id;
+        // The type has become a query since, but the earlier attempt may have had an effect.
+        if request.semantics == Semantics::Query && !outcome.is_query {
+            (request.semantics, request.durable) = (Semantics::AtMostOnce, outcome.logged_after.is_some());
+        }
         if outcome.payload_type != request.payload_type {
             refuse(request, failure::id_reused(&outcome.payload_type), effects);
         } else if let Some(destination) = self.second_attempt(&request, route, &outcome, now) {

@@ -1,6 +1,6 @@
 //! The cluster registry: which sessions handle which payload types.
 
-use foldhash::HashMap;
+use foldhash::{HashMap, HashSet};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
@@ -30,11 +30,14 @@ struct Handlers {
     starting: usize,
     /// Sorted, so oldest first.
     ready: Vec<SessionId>,
+    /// How many of `ready` have declared the type a query.
+    ready_as_query: usize,
 }
 
 #[derive(Default)]
 struct Member {
     types: Vec<Name>,
+    queries: HashSet<Name>,
     readiness: Readiness,
 }
 
@@ -55,13 +58,21 @@ impl ClusterRegistry {
         let mut types: Vec<_> = types.into_iter().map(|name| self.intern(name)).collect();
         types.sort_unstable();
         types.dedup();
-        let readiness = self.unlink(session).readiness;
-        self.link(session, Member { types, readiness });
+        self.update(session, |member| member.types = types);
     }
 
     pub(super) fn set_readiness(&mut self, session: SessionId, readiness: Readiness) {
-        let types = self.unlink(session).types;
-        self.link(session, Member { types, readiness });
+        self.update(session, |member| member.readiness = readiness);
+    }
+
+    /// Replaces the types that a session has declared as queries.
+    pub(super) fn set_queries(&mut self, session: SessionId, queries: HashSet<Name>) {
+        self.update(session, |member| member.queries = queries);
+    }
+
+    /// Returns whether [`pick`](Self::pick) may choose a session that has not declared the type a query.
+    pub(super) fn may_have_effect(&self, payload_type: &str) -> bool {
+        self.by_type.get(payload_type).is_some_and(|handlers| handlers.ready_as_query < handlers.ready.len())
     }
 
     /// Removes a session and returns how many payload types lost their last handler.
@@ -104,6 +115,12 @@ impl ClusterRegistry {
         self.members.get(&session).map_or(Readiness::Disabled, |member| member.readiness)
     }
 
+    fn update(&mut self, session: SessionId, change: impl FnOnce(&mut Member)) {
+        let mut member = self.unlink(session);
+        change(&mut member);
+        self.link(session, member);
+    }
+
     fn link(&mut self, session: SessionId, member: Member) {
         for name in &member.types {
             let handlers = self.by_type.entry(name.clone()).or_default();
@@ -111,6 +128,7 @@ impl ClusterRegistry {
             handlers.starting += usize::from(member.readiness == Readiness::Starting);
             if member.readiness == Readiness::Ready {
                 handlers.ready.insert(handlers.ready.partition_point(|other| *other < session), session);
+                handlers.ready_as_query += usize::from(member.queries.contains(name));
             }
         }
         self.members.insert(session, member);
@@ -124,6 +142,7 @@ impl ClusterRegistry {
             handlers.starting -= usize::from(member.readiness == Readiness::Starting);
             if let Ok(index) = handlers.ready.binary_search(&session) {
                 handlers.ready.remove(index);
+                handlers.ready_as_query -= usize::from(member.queries.contains(name));
             }
             if handlers.registered == 0 {
                 self.by_type.remove(name);

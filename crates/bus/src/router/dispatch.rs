@@ -48,7 +48,12 @@ impl Router {
         let Some(instance) = &destination.instance else {
             return Ok(self.local_destination(&request.payload_type, request.semantics));
         };
-        let pick = if *pinned { self.pick_instance(instance) } else { self.pick(&request.payload_type) };
+        let pick = match request.semantics {
+            _ if *pinned => self.pick_instance(instance),
+            // It has no durable claim, so it must be classified again.
+            Semantics::Query if self.cluster.may_have_effect(&request.payload_type) => Pick::None,
+            _ => self.pick(&request.payload_type),
+        };
         let other = self.destination(pick).filter(|other| !pinned || other.boot == destination.boot);
         let memo = destination.interception.as_ref().map(|interception| interception.memo.clone());
         other.map(|other| self.intercept(other, memo)).ok_or_else(|| failure::handler_vanished(instance).into())

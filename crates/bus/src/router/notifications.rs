@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use plerion_evento_wire::names::payload;
-use plerion_evento_wire::{DecodeError, Discovery, Notification, Registration};
+use plerion_evento_wire::{DecodeError, Discovery, HandlerKind, Notification, Registration};
 
 use super::cluster::Readiness;
 use super::lifecycle::excerpt;
@@ -77,7 +77,7 @@ impl Router {
         let kinds =
             discovery.handlers.iter().map(|handler| (self.cluster.intern(&handler.handled_payload), handler.kind()));
         let kinds: Vec<(Name, _)> = kinds.collect();
-        self.policies.discover(&kinds, |name| self.cluster.handler_count(name) > 0);
+        self.apply_kinds(session, &kinds);
         if self.is_clustered()
             && let Some(peer) = self.peer(session)
         {
@@ -87,6 +87,13 @@ impl Router {
         self.end_startup(session);
         self.unpark();
         Ok(BusEvent::BundleDiscovered { node, discovery: Arc::new(discovery) })
+    }
+
+    /// Records how a session of any broker handles its payload types.
+    pub(super) fn apply_kinds(&mut self, session: SessionId, kinds: &[(Name, HandlerKind)]) {
+        self.policies.discover(kinds, |name| self.cluster.handler_count(name) > 0);
+        let queries = kinds.iter().filter(|(_, kind)| *kind == HandlerKind::Query);
+        self.cluster.set_queries(session, queries.map(|(name, _)| name.clone()).collect());
     }
 
     fn set_enabled(&mut self, session: SessionId, node: &Node, enabled: bool) {

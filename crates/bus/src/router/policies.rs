@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use foldhash::HashMap;
+use foldhash::{HashMap, HashSet};
 use plerion_evento_wire::HandlerKind;
 use plerion_evento_wire::typed::{DomainCommandMessage, EventoRequest, ServiceCommandMessage, Typed};
 
@@ -59,13 +59,12 @@ impl Policies {
         if self.discovered.len() > MAX_REMEMBERED_TYPES {
             self.discovered.retain(|name, _| is_registered(name));
         }
-        // A node that handles a former query in some other way may give it an effect.
-        for (name, _) in kinds {
-            if self.discovered.get(name) == Some(&HandlerKind::Query) {
+        // A plain handler replaces the kind that its type had, unless the same node declares that kind too.
+        let declared = HashSet::from_iter(kinds.iter().map(|(name, kind)| (&**name, *kind)));
+        for (name, kind) in kinds.iter().map(|(name, kind)| (&**name, *kind)) {
+            if self.discovered.get(name).is_some_and(|known| !declared.contains(&(name, *known))) {
                 self.discovered.remove(name);
             }
-        }
-        for (name, kind) in kinds.iter().map(|(name, kind)| (&**name, *kind)) {
             if kind == HandlerKind::Other || self.discovered.insert(name.into(), kind) == Some(kind) {
                 continue;
             }
@@ -77,11 +76,13 @@ impl Policies {
         }
     }
 
-    pub(super) fn classify(&self, payload_type: &str, payload: &Bytes) -> Policy {
+    /// A type counts as a query only if `may_have_effect` denies that any of its current handlers treats it otherwise.
+    pub(super) fn classify(&self, payload_type: &str, payload: &Bytes, may_have_effect: impl Fn() -> bool) -> Policy {
         if self.named.contains_key(payload_type) {
             return Policy { semantics: Semantics::Uncached, durable: false, is_local: true, memo: None };
         }
-        let kind = self.discovered.get(payload_type).copied().unwrap_or_else(|| kind_of_envelope(payload));
+        let known = self.discovered.get(payload_type).filter(|kind| **kind != HandlerKind::Query || !may_have_effect());
+        let kind = known.copied().unwrap_or_else(|| kind_of_envelope(payload));
         let is_command = matches!(kind, HandlerKind::AggregateCommand | HandlerKind::ServiceCommand);
         let is_local = is_command && self.commands.is_some();
         let semantics = match kind {

@@ -146,9 +146,7 @@ impl Router {
                 self.cluster.register(session, types.iter().map(|name| &**name));
                 self.events.publish(&BusEvent::ViewChanged);
             }
-            (SessionMessage::Discovered(kinds), _) => {
-                self.policies.discover(&kinds, |name| self.cluster.handler_count(name) > 0);
-            }
+            (SessionMessage::Discovered(kinds), _) => self.apply_kinds(session, &kinds),
             (SessionMessage::Readiness(readiness), Some(instance)) => {
                 self.connections.set_enabled(&instance, readiness != Readiness::Disabled, &mut self.events);
                 self.cluster.set_readiness(session, readiness);

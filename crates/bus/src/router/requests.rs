@@ -118,7 +118,8 @@ impl Router {
 
     /// Sends a request to its partition. Without a permit it is refused there, unless it is a duplicate.
     pub(super) fn route(&mut self, incoming: Incoming, permit: Option<Permit>) {
-        let policy = self.policies.classify(&incoming.payload_type, &incoming.payload);
+        let may_have_effect = || self.cluster.may_have_effect(&incoming.payload_type);
+        let policy = self.policies.classify(&incoming.payload_type, &incoming.payload, may_have_effect);
         let route = match permit {
             _ if self.mode != Mode::Serving => Err(failure::shutting_down().into()),
             None => Err(failure::overloaded().into()),

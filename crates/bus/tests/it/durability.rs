@@ -260,6 +260,33 @@ async fn refusal_for_a_caller_that_has_left_is_dropped_and_its_retry_runs() {
 }
 
 #[tokio::test]
+async fn indeterminate_request_does_not_run_again_after_its_type_has_become_a_query() {
+    let mut server = Server::start().await;
+    let work = server.caller().await.hand_over(request("Work"), &mut server.handler("handler").await).await;
+    server.restart().await;
+    let mut query = server.join(hello("query")).await.handling_as(HandlerKind::Query, "Work").await;
+    assert_failure(server.join(hello("other")).await.call(&work).await, Outcome::Indeterminate, "");
+    query.assert_quiet().await;
+}
+
+#[tokio::test]
+async fn refusal_reaches_every_instance_that_has_joined_the_request() {
+    let server = Server::start().await;
+    let (_handler, work) = (server.handler("handler").await, request("Work"));
+    let mut callers = [server.caller().await, server.join(hello("other")).await];
+    server.ledgers.hold();
+    for caller in &mut callers {
+        caller.send(work.clone()).await;
+        caller.assert_quiet().await;
+    }
+    server.advance(30_000);
+    for caller in &mut callers {
+        assert_failure(caller.response().await, Outcome::Refused, "RequestTimeoutException");
+    }
+    server.ledgers.release();
+}
+
+#[tokio::test]
 async fn failed_trim_is_reported_and_retried() {
     let (mut server, is_down) = (Server::start().await, Arc::new(AtomicBool::new(false)));
     server.caller().await.round_trip(request("Work"), &mut server.handler("handler").await).await;

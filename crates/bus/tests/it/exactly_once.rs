@@ -136,6 +136,21 @@ async fn type_that_is_no_longer_a_query_does_not_run_again() {
 }
 
 #[tokio::test]
+async fn type_is_no_query_while_any_ready_handler_declares_otherwise() {
+    let server = Server::with(|config| config.pick_strategy = plerion_bus::PickStrategy::First).await;
+    let (mut caller, mut new) = server.pair().await;
+    let mut old = server.join(hello("old")).await.handling_as(HandlerKind::Query, "Work").await;
+    let work = caller.hand_over(request("Work"), &mut new).await;
+    drop(new);
+    assert_eq!(caller.response().await, caller.call(&work).await);
+
+    let query = caller.hand_over(request("Work"), &mut old).await;
+    drop(old);
+    assert_failure(caller.response().await, Outcome::Indeterminate, "old");
+    caller.round_trip(query, &mut server.handler("other").await).await;
+}
+
+#[tokio::test]
 async fn r19_silent_handler_ends_a_claim_at_its_deadline_or_after_five_minutes() {
     let server = Server::start().await;
     let (mut caller, mut handler) = server.pair().await;

@@ -246,3 +246,14 @@ async fn p05_twice_the_limit_of_brokered_commands_finish() {
         assert_eq!(caller.response().await.payload, response.payload);
     }
 }
+
+#[tokio::test]
+async fn type_that_is_no_longer_a_command_is_relayed() {
+    let server = Server::start().await;
+    let _runs = intercept(&server);
+    let mut caller = server.caller().await;
+    for kind in [HandlerKind::AggregateCommand, HandlerKind::ServiceCommand] {
+        let _old = server.join(hello("handler")).await.handling_as(kind, "Work").await;
+        caller.round_trip(request("Work"), &mut server.handler("handler").await).await;
+    }
+}

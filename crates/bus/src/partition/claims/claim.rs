@@ -37,7 +37,7 @@ pub(super) struct Claim {
     pub(super) logged_after: Sequence,
     /// The indeterminate outcome of an earlier attempt, which stands if this one is not handed over.
     pub(super) previous: Option<Box<Outcome>>,
-    pub(super) earlier_callers: Vec<Name>,
+    pub(super) earlier_callers: Vec<Caller>,
     /// When the handler's broker received the response, in a cluster.
     pub(super) order: Option<Stamp>,
     /// Whether it was read from the log of a failed owner.
@@ -82,10 +82,10 @@ impl Claim {
 
     /// Makes the sender of a duplicate the newest caller.
     pub(super) fn join(&mut self, caller: Caller) {
-        let earlier = std::mem::replace(&mut self.request.caller, caller).instance;
+        let earlier = std::mem::replace(&mut self.request.caller, caller);
         let newest = &self.request.caller.instance;
-        self.earlier_callers.retain(|instance| instance != newest);
-        if earlier != *newest && self.earlier_callers.len() < MAX_EARLIER_CALLERS {
+        self.earlier_callers.retain(|caller| caller.instance != *newest);
+        if earlier.instance != *newest && self.earlier_callers.len() < MAX_EARLIER_CALLERS {
             self.earlier_callers.push(earlier);
         }
     }
@@ -149,10 +149,18 @@ impl Claim {
 
     /// Sends a reply to every caller and returns the permit.
     pub(super) fn respond(&mut self, delivery: &Delivery, effects: &mut Effects) {
-        for instance in self.earlier_callers.iter().chain([&self.request.caller.instance]) {
-            deliver(instance.clone(), delivery.clone(), effects);
+        for caller in self.earlier_callers.iter().chain([&self.request.caller]) {
+            deliver(caller.instance.clone(), delivery.clone(), effects);
         }
         release_permit(&mut self.request, effects);
+    }
+
+    /// Refuses the request to every caller and returns the permit.
+    pub(super) fn refuse(self, failure: Failure, effects: &mut Effects) {
+        for caller in self.earlier_callers {
+            refuse(Request { caller, permit: None, ..self.request.clone() }, failure.clone(), effects);
+        }
+        refuse(self.request, failure, effects);
     }
 }
 

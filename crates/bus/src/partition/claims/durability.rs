@@ -4,7 +4,7 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::Claims;
-use super::claim::{Claim, Stage, refuse};
+use super::claim::{Claim, Stage};
 use crate::failure;
 use crate::message::{Envelope, Millis, Reply, ToMailbox};
 use crate::partition::record::Record;
@@ -59,7 +59,7 @@ impl Claims {
             let Some(mut claim) = self.take_if(id, |claim| claim.awaiting == Some(sequence)) else { continue };
             match std::mem::replace(&mut claim.stage, Stage::Claiming) {
                 Stage::Recording(outcome) => self.complete(&mut claim, outcome, effects),
-                Stage::Releasing(failure) => refuse(claim.request, *failure, effects),
+                Stage::Releasing(failure) => claim.refuse(*failure, effects),
                 _ if now >= claim.request.deadline => {
                     let failure = failure::expired_unsent(claim.request.issued_at, claim.request.deadline, now);
                     self.withdraw(*claim, failure, effects);

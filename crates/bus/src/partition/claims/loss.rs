@@ -5,7 +5,7 @@ use plerion_evento_wire::Failure;
 use uuid::Uuid;
 
 use super::Claims;
-use super::claim::{Claim, Stage, refuse};
+use super::claim::{Claim, Stage};
 use crate::failure;
 use crate::message::{Delivery, Millis, Reply, SessionId, stamp_at};
 use crate::partition::record::{Kind, Record};
@@ -108,7 +108,7 @@ impl Claims {
         }
         match claim.previous.take() {
             Some(previous) => self.complete(&mut claim, *previous, effects),
-            None => refuse(claim.request, failure, effects),
+            None => claim.refuse(failure, effects),
         }
     }
 

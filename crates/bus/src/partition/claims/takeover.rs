@@ -7,7 +7,7 @@ use super::Claims;
 use super::claim::{Claim, Stage};
 use crate::codec::wire_struct;
 use crate::failure;
-use crate::message::{Destination, Incarnation, Millis, Name, Request, SessionId, Stamp};
+use crate::message::{Caller, Destination, Incarnation, Millis, Request, SessionId, Stamp};
 use crate::partition::outcomes::Outcome;
 use crate::partition::{Effects, Recovery, Sequence};
 
@@ -18,7 +18,7 @@ pub(in crate::partition) struct MovedClaim {
     destination: Destination,
     logged_after: Sequence,
     previous: Option<Box<Outcome>>,
-    earlier_callers: Vec<Name>,
+    earlier_callers: Vec<Caller>,
     is_recovered: bool,
 }
 
