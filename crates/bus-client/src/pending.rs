@@ -5,6 +5,7 @@ use std::collections::hash_map::Entry;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hashlink::LinkedHashSet;
 use plerion_evento_wire::names::exception::{ILLEGAL_STATE, REQUEST_TIMEOUT, SEND_FAILED, TOO_MANY_PENDING};
 use plerion_evento_wire::{Outcome, Text};
 use tokio::sync::oneshot;
@@ -14,6 +15,7 @@ use crate::{Call, CallError};
 
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(20);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(1);
+const MAX_ABANDONED_CALLS: usize = 65_536;
 
 pub(crate) type CallResult = Result<Bytes, CallError>;
 
@@ -49,12 +51,15 @@ struct Pending {
 
 pub(crate) struct PendingCalls {
     calls: HashMap<Uuid, Pending>,
+    /// The latest calls that timed out or were cancelled while the server may have had them queued. A refusal names
+    /// only the ID, so a new call with that ID cannot tell whether it is its own.
+    abandoned: LinkedHashSet<Uuid>,
     limit: usize,
 }
 
 impl PendingCalls {
     pub(crate) fn new(limit: usize) -> Self {
-        Self { calls: HashMap::new(), limit }
+        Self { calls: HashMap::new(), abandoned: LinkedHashSet::new(), limit }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -63,11 +68,13 @@ impl PendingCalls {
 
     /// Tracks a call; returns its request if that must be sent now.
     pub(crate) fn start(&mut self, call: Call, body: Bytes, waiter: Waiter, connected: bool) -> Option<&Bytes> {
-        let full = self.calls.len() >= self.limit;
+        let (full, may_have_run) = (self.calls.len() >= self.limit, self.abandoned.contains(&call.id));
         match self.calls.entry(call.id) {
             Entry::Occupied(known) => known.into_mut().join(&call, waiter),
             Entry::Vacant(_) if full => {
-                waiter.refuse(call.id, TOO_MANY_PENDING, format!("{} requests are already in flight", self.limit));
+                let outcome = if may_have_run { Outcome::Indeterminate } else { Outcome::Refused };
+                let message = format!("{} requests are already in flight", self.limit);
+                waiter.finish(Err(CallError::new(call.id, outcome, TOO_MANY_PENDING, message)));
             }
             Entry::Vacant(new) => {
                 let pending = new.insert(Pending {
@@ -77,7 +84,7 @@ impl PendingCalls {
                     retry: call.retry,
                     send_at: (!connected).then_some(Duration::ZERO),
                     retry_delay: MIN_RETRY_DELAY,
-                    may_have_run: false,
+                    may_have_run,
                     last_error: None,
                 });
                 return connected.then_some(&pending.body);
@@ -121,8 +128,14 @@ impl PendingCalls {
                 let error = pending.unanswered(id, REQUEST_TIMEOUT, "request expired");
                 pending.waiters.swap_remove(index).finish(Err(error));
             }
+            if pending.waiters.is_empty() && pending.is_uncertain() {
+                self.abandoned.insert(id);
+            }
             !pending.waiters.is_empty()
         });
+        while self.abandoned.len() > MAX_ABANDONED_CALLS {
+            self.abandoned.pop_front();
+        }
         if let count @ 1.. = by_type.values().sum::<usize>() {
             tracing::warn!(event = %"bundle_correlation_expired", count, pending = self.calls.len(), byType = ?by_type);
         }
@@ -161,9 +174,14 @@ impl Pending {
         self.retry_delay = MAX_RETRY_DELAY.min(2 * self.retry_delay);
     }
 
+    /// Returns whether any attempt has reached a handler or still may.
+    fn is_uncertain(&self) -> bool {
+        self.may_have_run || self.send_at.is_none()
+    }
+
     fn unanswered(&self, id: Uuid, class: &str, reason: &str) -> CallError {
         let mut message = format!("{}: {reason}", self.payload_type);
-        if self.may_have_run || self.send_at.is_none() {
+        if self.is_uncertain() {
             message.extend(self.last_error.iter().map(|error| format!("; last error: {}", error.failure)));
             return CallError::new(id, Outcome::Indeterminate, class, message);
         }

@@ -61,6 +61,29 @@ async fn refusal_after_a_lost_attempt_is_never_reported_as_definite() {
 }
 
 #[tokio::test]
+async fn refusal_of_an_abandoned_attempt_does_not_end_a_new_call_with_its_id() {
+    let (_server, mut peer, client) = Server::with_client(|client| client).await;
+    let call = Call::new("T", "x");
+    let hasty = client.call(call.clone().timeout(Duration::ZERO)).await;
+    assert_error(hasty, Outcome::Indeterminate, exception::REQUEST_TIMEOUT);
+    let again = spawn(&client, call);
+    let (first, second) = (peer.request().await, peer.request().await);
+    peer.fail(&first, Some(Outcome::Refused)).await;
+    peer.echo(second).await;
+    assert_eq!(again.await.unwrap().unwrap(), "x");
+}
+
+#[tokio::test]
+async fn full_client_does_not_report_an_abandoned_id_as_refused() {
+    let (_server, mut peer, client) = Server::with_client(|client| client.options(|it| it.max_in_flight = 1)).await;
+    let call = Call::new("T", "x");
+    client.call(call.clone().timeout(Duration::ZERO)).await.unwrap_err();
+    let _occupant = spawn(&client, Call::new("T", "y"));
+    while peer.request().await.payload != "y" {}
+    assert_error(client.call(call).await, Outcome::Indeterminate, exception::TOO_MANY_PENDING);
+}
+
+#[tokio::test]
 async fn timeout_is_indeterminate_and_affects_only_its_call() {
     let log = Log::capture();
     let (_server, mut peer, client) = Server::with_client(|client| client).await;
