@@ -110,6 +110,11 @@ impl Merge for ConsumerView {
 
 impl Serialize for Description {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        cbor::to_json(&self.0.encode()).map_err(S::Error::custom)?.serialize(serializer)
+        let mut description = cbor::to_json(&self.0.encode()).map_err(S::Error::custom)?;
+        // Reports are parsed into a `Value`, which fails on these keys and would take every service's view with it.
+        if let Some(Value::Object(payloads)) = description.get_mut("payloadInfo") {
+            payloads.retain(|name, _| !name.starts_with("$serde_json::private::"));
+        }
+        description.serialize(serializer)
     }
 }

@@ -39,6 +39,15 @@ async fn rolled_back_instance_takes_its_description_with_it() {
 }
 
 #[tokio::test]
+async fn payload_name_that_the_json_library_reserves_does_not_fail_the_list() {
+    let server = Server::start().await;
+    let mut shop = Peer::join_with(&server, "shop-1", 1, &[]).await;
+    let payload_info = ["$serde_json::private::RawValue", "Add"].map(|name| (name.into(), Default::default())).into();
+    shop.notify(DISCOVERY, plerion_evento_wire::Discovery { payload_info, ..Default::default() }.encode()).await;
+    assert!(server.wait_for("/services", "/0/owner", "shop-1").await[0]["payloadInfo"]["Add"].is_object());
+}
+
+#[tokio::test]
 async fn d04_pinned_service_outlives_its_instances() {
     let server = Server::start().await;
     assert_eq!(server.http("PUT", SHOP).await.0, 404);

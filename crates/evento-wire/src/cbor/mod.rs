@@ -5,6 +5,7 @@
 mod error;
 mod field;
 mod json;
+mod json_text;
 mod reader;
 mod record;
 mod writer;
@@ -13,6 +14,7 @@ pub use error::DecodeError;
 pub(crate) use error::Result;
 pub(crate) use field::Field;
 pub use json::{from_json, to_json};
+pub use json_text::{from_json_text, to_json_text};
 pub(crate) use reader::Reader;
 pub(crate) use record::{Record, record};
 pub(crate) use writer::Writer;

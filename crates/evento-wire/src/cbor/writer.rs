@@ -21,13 +21,13 @@ impl Writer {
     }
 
     /// Writes an indefinite map.
-    pub(crate) fn map(&mut self, entries: impl FnOnce(&mut Self)) {
-        self.indefinite(MAP, entries);
+    pub(crate) fn map<T>(&mut self, entries: impl FnOnce(&mut Self) -> T) -> T {
+        self.indefinite(MAP, entries)
     }
 
     /// Writes an indefinite array.
-    pub(crate) fn array(&mut self, elements: impl FnOnce(&mut Self)) {
-        self.indefinite(ARRAY, elements);
+    pub(crate) fn array<T>(&mut self, elements: impl FnOnce(&mut Self) -> T) -> T {
+        self.indefinite(ARRAY, elements)
     }
 
     /// Copies already encoded bytes.
@@ -94,10 +94,11 @@ impl Writer {
         self.0.extend_from_slice(text.as_bytes());
     }
 
-    fn indefinite(&mut self, major: u8, content: impl FnOnce(&mut Self)) {
+    fn indefinite<T>(&mut self, major: u8, content: impl FnOnce(&mut Self) -> T) -> T {
         self.0.push(major | INDEFINITE);
-        content(self);
+        let result = content(self);
         self.0.push(BREAK);
+        result
     }
 }
 

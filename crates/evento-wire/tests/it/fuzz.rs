@@ -46,6 +46,9 @@ fn check_decoders(input: &Bytes) {
     if let Ok(value) = cbor::to_json(input) {
         assert_eq!(cbor::to_json(&cbor::from_json(&value)), Ok(value));
     }
+    if let Ok(text) = cbor::to_json_text(input) {
+        cbor::from_json_text(&text).unwrap();
+    }
     let _ = Registration::decode(input);
     for object in std::iter::successors(Object::decode(input).ok(), body_of) {
         let _ = object.parse::<DecoratedDomainCommandMessage>();

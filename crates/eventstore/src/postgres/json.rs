@@ -1,35 +1,21 @@
 //! Converts between typed CBOR and the JSON text of the same shape that Evento's tables hold.
 
 use bytes::Bytes;
+use plerion_evento_wire::cbor::{from_json_text, to_json_text};
 use plerion_evento_wire::typed::Object;
-use serde_json::Value;
 
 use crate::Error;
 
-/// The JSON parser accepts less nesting than the CBOR one, and an unreadable event would stall every consumer.
-const MAX_DEPTH: usize = 127;
-
+/// Rejects whatever [`parse`] could not read back, because an unreadable event would stall every consumer.
 pub(super) fn format(message: &Bytes) -> Result<String, Error> {
     let invalid = |problem: String| Error::Invalid(format!("failed to convert message to JSON: {problem}"));
-    let value = Object::decode(message).and_then(|object| object.to_json());
-    let value = value.map_err(|error| invalid(error.to_string()))?;
-    if depth(&value) > MAX_DEPTH {
-        return Err(invalid(format!("values are nested more than {MAX_DEPTH} levels deep")));
-    }
-    serde_json::to_string(&value).map_err(|error| invalid(error.to_string()))
-}
-
-fn depth(value: &Value) -> usize {
-    match value {
-        Value::Array(elements) => 1 + elements.iter().map(depth).max().unwrap_or(0),
-        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
-        _ => 0,
-    }
+    let object = Object::decode(message).map_err(|error| invalid(error.to_string()))?;
+    to_json_text(object.bytes()).map_err(|error| invalid(error.to_string()))
 }
 
 pub(super) fn parse(text: &str) -> Result<Object, String> {
-    let value = serde_json::from_str(text).map_err(|error| error.to_string())?;
-    Object::from_json(&value).map_err(|error| error.to_string())
+    let message = from_json_text(text).map_err(|error| error.to_string())?;
+    Object::decode(&message).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]
@@ -44,5 +30,13 @@ mod tests {
             |depth: usize| Object::from_json(&(0..depth).fold(json!(0), |inner, _| json!(["a.B", inner]))).unwrap();
         assert_eq!(parse(&format(nested(127).bytes()).unwrap()), Ok(nested(127)));
         assert!(matches!(format(nested(128).bytes()), Err(Error::Invalid(_))));
+    }
+
+    #[test]
+    fn keys_that_the_json_library_reserves_are_plain_text() {
+        for key in ["$serde_json::private::RawValue", "$serde_json::private::Number"] {
+            let message = Object::from_json(&json!(["a.B", { key: "x" }])).unwrap();
+            assert_eq!(parse(&format(message.bytes()).unwrap()), Ok(message));
+        }
     }
 }
