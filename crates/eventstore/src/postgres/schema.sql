@@ -57,8 +57,8 @@ BEGIN
     END LOOP;
 END $$;
 
--- Returns the sequence number of an aggregate's last event, or 0 if it has none from `known` on. Both queries are
--- written so that only the aggregate index fits: with a plain max(), the planner may walk the sequence index backwards,
+-- Returns the sequence number of an aggregate's last event, or 0 if it has none or has lost the event `known`. Both queries
+-- are written so that only the aggregate index fits: with a plain max(), the planner may walk the sequence index backwards,
 -- which reads the whole table for a new aggregate. The first reads a whole index page, the second only newer entries.
 CREATE OR REPLACE FUNCTION plerion__version_v1(id text, known bigint) RETURNS TABLE (version bigint)
 LANGUAGE sql STABLE AS $$
@@ -68,6 +68,7 @@ LANGUAGE sql STABLE AS $$
     ) ELSE (
         SELECT max(event_sequence_number + 0) FROM es__events
         WHERE (aggregate_id, event_sequence_number) >= (id, known) AND aggregate_id <= id
+        HAVING min(event_sequence_number + 0) = known
     ) END, 0)
     LIMIT 1 -- Evaluated once, however often the caller uses the result.
 $$;
@@ -82,6 +83,7 @@ CREATE OR REPLACE FUNCTION plerion__write_v1(
 DECLARE
     outcomes bigint[];
     now_utc timestamp := now() AT TIME ZONE 'UTC';
+    service_event CONSTANT text := '["com.evento.common.modeling.messaging.message.application.ServiceEventMessage"';
 BEGIN
     -- Held until the commit is visible, so events become visible in sequence order. The batch is a single statement:
     -- a client that stalls cannot keep this lock. The key is the one that Evento's CPES mode locks.
@@ -105,7 +107,12 @@ BEGIN
             WHEN w.token IS NOT NULL AND w.token NOT IN (SELECT token FROM released WHERE is_held) THEN -1
             -- With EXISTS, the planner may hash the whole table.
             WHEN (SELECT true FROM plerion__responses WHERE request_id = w.request_id) THEN -2
-            WHEN w.version <> (SELECT version FROM plerion__version_v1(w.aggregate_id, w.version)) THEN -2
+            -- A service event may carry the aggregate's id, but is not part of its history and shares no lock with it.
+            WHEN w.version <> (
+                SELECT coalesce(max(event_sequence_number + 0), 0) FROM es__events
+                WHERE (aggregate_id, event_sequence_number) >= (w.aggregate_id, w.version) AND aggregate_id <= w.aggregate_id
+                    AND (event_sequence_number = w.version OR NOT starts_with(event_message, service_event))
+            ) THEN -2
             WHEN w.message IS NULL THEN 0
             ELSE nextval('event_sequence_number_serial')
         END AS outcome

@@ -37,6 +37,7 @@ on_all_backends! {
     retry_returns_the_stored_response,
     stored_rejection_excludes_an_event_of_its_request,
     service_event_is_not_part_of_a_history,
+    service_event_does_not_conflict_with_a_running_command,
     follower_skips_no_concurrent_commit,
     e27_fetch_filters_by_context,
     k01_lock_is_mutually_exclusive,
@@ -92,6 +93,17 @@ async fn service_event_is_not_part_of_a_history(store: &EventStore) {
     count(store, &command("a")).await.unwrap();
     assert_eq!(begin(store, command("a")).await.history().events, [message(0), message(1)]);
     assert_eq!(fetch(store, "*", 1, 1).await[0].aggregate_id.as_deref(), Some("a"));
+}
+
+async fn service_event_does_not_conflict_with_a_running_command(store: &EventStore) {
+    for number in 0..2 {
+        let running = begin(store, command("a")).await;
+        let (service, mut event) = (Command { load: Load::Nothing, lock: None, ..command("a") }, commit(0));
+        event.event.message = ServiceEventMessage::default().encode();
+        begin(store, service).await.commit(event).await.unwrap();
+        running.commit(commit(number)).await.unwrap();
+    }
+    assert_eq!(begin(store, command("a")).await.history().events, [message(0), message(1)]);
 }
 
 async fn follower_skips_no_concurrent_commit(store: &EventStore) {
