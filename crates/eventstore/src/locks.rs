@@ -43,19 +43,34 @@ struct User {
 impl Locks {
     pub(crate) async fn acquire(self: &Rc<Self>, command: &Command) -> Vec<Guard> {
         let mut guards = Vec::with_capacity(2);
-        for (mutex, user) in keys(command).map(|key| self.join(key)) {
-            guards.push(Guard { _held: mutex.lock_owned().await, _user: user });
-        }
+        guards.extend(self.acquire_requested(command).await);
+        guards.push(self.acquire_implicit(command).await);
         guards
     }
 
+    /// Takes the lock that the command asked for, if any. It comes before the implicit one.
+    pub(crate) async fn acquire_requested(self: &Rc<Self>, command: &Command) -> Option<Guard> {
+        Some(self.lock(requested_key(command)?).await)
+    }
+
+    /// Takes the lock that serializes the commands of an aggregate whichever lock they requested. Without an aggregate,
+    /// it serializes the attempts of the request.
+    pub(crate) async fn acquire_implicit(self: &Rc<Self>, command: &Command) -> Guard {
+        self.lock(implicit_key(command)).await
+    }
+
     pub(crate) fn try_acquire(self: &Rc<Self>, command: &Command) -> Option<Vec<Guard>> {
-        let locks = keys(command).map(|key| self.join(key));
+        let locks = requested_key(command).into_iter().chain([implicit_key(command)]).map(|key| self.join(key));
         locks.map(|(mutex, user)| Some(Guard { _held: mutex.try_lock_owned().ok()?, _user: user })).collect()
     }
 
     pub(crate) fn len(&self) -> usize {
         self.0.borrow().len()
+    }
+
+    async fn lock(self: &Rc<Self>, key: Key) -> Guard {
+        let (mutex, user) = self.join(key);
+        Guard { _held: mutex.lock_owned().await, _user: user }
     }
 
     fn join(self: &Rc<Self>, key: Key) -> (Arc<Mutex<()>>, User) {
@@ -66,11 +81,12 @@ impl Locks {
     }
 }
 
-/// Returns the requested lock, then one that serializes the commands of an aggregate whichever lock they requested.
-/// Without an aggregate, the second lock serializes the attempts of the request.
-fn keys(command: &Command) -> impl Iterator<Item = Key> {
-    let implicit = command.stream().map_or(Key::Request(command.request_id), |id| Key::Aggregate(id.to_owned()));
-    command.lock.clone().map(Key::Resource).into_iter().chain([implicit])
+fn requested_key(command: &Command) -> Option<Key> {
+    command.lock.clone().map(Key::Resource)
+}
+
+fn implicit_key(command: &Command) -> Key {
+    command.stream().map_or(Key::Request(command.request_id), |id| Key::Aggregate(id.to_owned()))
 }
 
 impl Drop for User {

@@ -33,8 +33,6 @@ use write::Write;
 
 /// Two, so that one long history does not hold up every other command.
 const CONCURRENT_LOADS: usize = 2;
-const MIN_LOCK_POLL_INTERVAL: Duration = Duration::from_millis(1);
-const MAX_LOCK_POLL_INTERVAL: Duration = Duration::from_millis(32);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Settings of the PostgreSQL backend.
@@ -82,22 +80,19 @@ impl Postgres {
         Ok(Self { database, loads, writes, leases, _maintenance: maintenance.map(AbortOnDropHandle::new) })
     }
 
-    /// Polls until the command's lock is free. The caller bounds the wait.
-    pub(crate) async fn lock_and_load(
+    /// Returns a lease on the command's lock, which is not held yet.
+    pub(crate) fn lease(&self, command: &Command) -> Option<Rc<Lease>> {
+        command.lock.as_deref().map(|key| self.leases.register(key))
+    }
+
+    /// Returns `None` if another server holds the lock.
+    pub(crate) async fn try_lock_and_load(
         &self,
         command: &Rc<Command>,
         known_version: i64,
-    ) -> Result<(Loaded, Option<Rc<Lease>>), Error> {
-        let lease = command.lock.as_deref().map(|key| self.leases.register(key));
-        let mut interval = MIN_LOCK_POLL_INTERVAL;
-        loop {
-            let request = LoadRequest { command: Rc::clone(command), known_version, lease: lease.clone() };
-            if let Some(loaded) = self.loads.submit(request).await? {
-                return Ok((loaded, lease));
-            }
-            tokio::time::sleep(interval).await;
-            interval = (interval * 2).min(MAX_LOCK_POLL_INTERVAL);
-        }
+        lease: Option<Rc<Lease>>,
+    ) -> Result<Option<Loaded>, Error> {
+        self.loads.submit(LoadRequest { command: Rc::clone(command), known_version, lease }).await
     }
 
     pub(crate) async fn append(&self, append: Append, lease: Option<Rc<Lease>>) -> Result<i64, Error> {

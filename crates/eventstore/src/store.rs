@@ -17,6 +17,8 @@ use crate::{
 };
 
 const MAX_FETCH_EVENTS: usize = 10_000;
+const MIN_LOCK_POLL_INTERVAL: Duration = Duration::from_millis(1);
+const MAX_LOCK_POLL_INTERVAL: Duration = Duration::from_millis(32);
 
 /// The storage for events.
 #[derive(Clone)]
@@ -177,11 +179,9 @@ impl EventStore {
     }
 
     async fn lock_and_load(&self, command: &Rc<Command>) -> Result<Begin<'_>, Error> {
-        let guards = self.locks.acquire(command).await;
-        let cached = command.stream().and_then(|id| self.cache.borrow_mut().get(id));
-        let known = cached.filter(|_| command.load == Load::Latest);
-        let known_version = known.as_ref().map_or(0, |history| history.version);
-        let (loaded, appender) = self.driver.load(command, known_version).await?;
+        let mut guards = Vec::with_capacity(2);
+        guards.extend(self.locks.acquire_requested(command).await);
+        let (known, loaded, appender) = self.load(command, &mut guards).await?;
         let history = match loaded {
             Loaded::Completed { command_name, response } if command_name == command.name => {
                 return Ok(Begin::Completed(response));
@@ -193,24 +193,53 @@ impl EventStore {
         };
         Ok(Begin::Started(Transaction { store: self, command: Rc::clone(command), history, appender, guards }))
     }
-}
 
-impl Driver {
-    /// Takes the locks that other servers share, and loads what was stored after `known_version`.
-    async fn load(&self, command: &Rc<Command>, known_version: i64) -> Result<(Loaded, Appender<'_>), Error> {
-        match self {
-            Self::Embedded(embedded) => {
-                Ok((embedded.engine().await?.load(command, known_version).await?, Appender::Embedded(embedded)))
+    /// Takes the remaining locks, and returns the cached history with what was stored after it.
+    ///
+    /// A command never holds its aggregate while it waits for another server's lock, whose holder may need that aggregate.
+    async fn load(
+        &self,
+        command: &Rc<Command>,
+        guards: &mut Vec<Guard>,
+    ) -> Result<(Option<Rc<History>>, Loaded, Appender<'_>), Error> {
+        match &self.driver {
+            Driver::Embedded(embedded) => {
+                guards.push(self.locks.acquire_implicit(command).await);
+                let (known, version) = self.cached(command);
+                Ok((known, embedded.engine().await?.load(command, version).await?, Appender::Embedded(embedded)))
             }
-            Self::Clustered(cluster) => {
-                let (loaded, lease) = Box::pin(cluster.client.lock_and_load(command, known_version)).await?;
-                Ok((loaded, Appender::Clustered(lease)))
+            Driver::Clustered(cluster) => {
+                // The owner takes the implicit lock. Queuing here too lets each command use the cache of the one before.
+                if command.lock.is_none() {
+                    guards.push(self.locks.acquire_implicit(command).await);
+                }
+                let (known, version) = self.cached(command);
+                let (loaded, lease) = Box::pin(cluster.client.lock_and_load(command, version)).await?;
+                Ok((known, loaded, Appender::Clustered(lease)))
             }
-            Self::Postgres(postgres) => {
-                let (loaded, lease) = Box::pin(postgres.lock_and_load(command, known_version)).await?;
-                Ok((loaded, Appender::Postgres(postgres, lease)))
+            Driver::Postgres(postgres) => {
+                let (lease, mut interval) = (postgres.lease(command), MIN_LOCK_POLL_INTERVAL);
+                loop {
+                    let implicit = self.locks.acquire_implicit(command).await;
+                    let (known, version) = self.cached(command);
+                    if let Some(loaded) = postgres.try_lock_and_load(command, version, lease.clone()).await? {
+                        guards.push(implicit);
+                        return Ok((known, loaded, Appender::Postgres(postgres, lease)));
+                    }
+                    drop((implicit, known));
+                    tokio::time::sleep(interval).await;
+                    interval = MAX_LOCK_POLL_INTERVAL.min(2 * interval);
+                }
             }
         }
+    }
+
+    /// Returns the cached history that the command may use, and its version.
+    fn cached(&self, command: &Command) -> (Option<Rc<History>>, i64) {
+        let cached = command.stream().and_then(|id| self.cache.borrow_mut().get(id));
+        let known = cached.filter(|_| command.load == Load::Latest);
+        let version = known.as_ref().map_or(0, |history| history.version);
+        (known, version)
     }
 }
 

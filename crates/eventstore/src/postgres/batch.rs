@@ -46,15 +46,15 @@ impl<R: Request> Batcher<R> {
             let (mut running, mut previous) = (FuturesUnordered::new(), 0);
             loop {
                 tokio::select! {
-                                    Some(first) = queue.recv(), if running.len() < concurrency => {
-                                        let limit = batch_limit(previous, 1 + queue.len());
-                let batch = fill_batch::<R>(first, &mut queue, limit);
-                previous = batch.len();
-                running.push(run(&database, batch));
-                                    }
-                                    Some(()) = running.next() => {}
-                                    else => return,
-                                }
+                    Some(first) = queue.recv(), if running.len() < concurrency => {
+                        let limit = batch_limit(previous, 1 + queue.len());
+                        let batch = fill_batch::<R>(first, &mut queue, limit);
+                        previous = batch.len();
+                        running.push(run(&database, batch));
+                    }
+                    Some(()) = running.next() => {}
+                    else => return,
+                }
             }
         });
         Self(sender)

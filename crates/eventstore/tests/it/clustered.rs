@@ -99,6 +99,15 @@ fn lock_stays_exclusive_and_valid_across_moves() {
 }
 
 #[test]
+fn waiter_for_another_brokers_lock_does_not_block_its_aggregate() {
+    let cluster = Cluster::new();
+    block_on(async {
+        let [holder, other] = cluster.start().await;
+        assert_waiter_leaves_its_aggregate_free(&holder.store, &other.store).await;
+    });
+}
+
+#[test]
 fn holder_paused_past_its_lease_cannot_append() {
     let cluster = Cluster::new();
     block_on(async {

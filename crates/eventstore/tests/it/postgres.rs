@@ -195,6 +195,29 @@ fn history_that_the_database_has_lost_is_not_built_on() {
 
 #[test]
 #[ignore = "needs PostgreSQL: tests/engines/run"]
+fn lost_history_is_noticed_after_another_server_has_appended() {
+    let schema = Schema::new();
+    with_store(schema.config(), async |store| {
+        for _ in 0..3 {
+            count(store, &command("a")).await.unwrap();
+        }
+        schema.sql("DELETE FROM es__events WHERE event_sequence_number > 1").await;
+        count(&EventStore::open(schema.config()).await.unwrap(), &command("a")).await.unwrap();
+        assert_eq!(count_with_retries(store, &command("a")).await, commit(2).response);
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: tests/engines/run"]
+fn waiter_for_another_servers_lock_does_not_block_its_aggregate() {
+    let schema = Schema::new();
+    with_store(schema.config(), async |holder| {
+        assert_waiter_leaves_its_aggregate_free(holder, &EventStore::open(schema.config()).await.unwrap()).await;
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: tests/engines/run"]
 fn database_crash_under_load_loses_and_doubles_nothing() {
     let mut server = Server::start();
     with_store(Schema(server.config.clone()).config(), async |store| {

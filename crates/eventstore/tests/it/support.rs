@@ -84,6 +84,17 @@ pub(crate) async fn follow(store: &EventStore, total: usize) -> Vec<StoredEvent>
     seen
 }
 
+/// The holder of a lock may be waiting for a command on the aggregate that a waiter for that lock names.
+pub(crate) async fn assert_waiter_leaves_its_aggregate_free(holder: &EventStore, other: &EventStore) {
+    let locked = |load| Command { lock: Some("shared".into()), load, ..command("a") };
+    let (held, waiter) = (begin(holder, locked(Load::Nothing)).await, locked(Load::Latest));
+    let (waited, ()) = tokio::join!(biased; count(other, &waiter), async {
+        count(other, &command("a")).await.unwrap();
+        drop(held);
+    });
+    assert_eq!(waited, Ok(commit(1).response));
+}
+
 /// Asserts that exactly `total` events are stored, and that no aggregate has lost or repeated a number.
 pub(crate) async fn assert_counted(store: &EventStore, total: usize) -> Vec<StoredEvent> {
     let events = fetch(store, "*", 0, usize::MAX).await;
