@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::bus::Bus;
-use crate::Settings;
 use crate::key::declare;
 use crate::kind::number::{Bytes, Count, Millis, OrNone};
 use crate::kind::{OrEmpty, Text};
+use crate::{Origin, Settings};
 
 declare! {
     /// The event store behind the server bus.
@@ -43,7 +43,8 @@ impl EventStore {
     pub(crate) fn conflict(settings: &Settings) -> Option<&'static str> {
         let Self { postgres_url, postgres_user, postgres_password, postgres_trust, .. } = &settings.event_store;
         if postgres_url.is_none() {
-            let is_partial = [postgres_user, postgres_password, postgres_trust].into_iter().any(Option::is_some);
+            let is_partial = [postgres_user, postgres_password, postgres_trust].into_iter().any(Option::is_some)
+                || settings.origin("evento.es.postgres.lease.ms") != Some(&Origin::Default);
             return is_partial.then_some("the evento.es.postgres keys need evento.es.postgres.url");
         }
         let is_off_by_default = settings.bus.enabled.is_none() && Bus::host(settings).is_none();

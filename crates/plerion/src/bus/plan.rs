@@ -73,7 +73,7 @@ impl BusPlan {
 
 /// A bus that only runs by default must not keep an existing deployment from starting.
 pub(super) fn tolerate_if_unconfigured(settings: &Settings, error: Failure) -> Result<(), Failure> {
-    if section::Bus::is_configured(settings) {
+    if is_configured(settings) {
         return Err(error);
     }
     tracing::warn!(event = %"bus_not_started", %error, "continuing without the bus; see evento.server.bus.port");
@@ -112,6 +112,15 @@ mod tests {
         let plan = plan(&settings, Arc::new(MemoryStore::new())).await.unwrap();
         assert!(plan.stores.is_none() && plan.services.hosted.is_empty());
         assert_eq!(plan.services.unhosted.len(), 2);
+    }
+
+    #[tokio::test]
+    async fn busy_default_port_stops_a_member_whose_event_store_is_configured() {
+        let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut settings = Sources::new().set("evento.es.postgres.url", "postgresql://db/events").resolve().unwrap().0;
+        settings.bus.port = taken.local_addr().unwrap().port().into();
+        let error = plan(&settings, Arc::new(MemoryStore::new())).await.err().unwrap();
+        assert!(error.to_string().contains("failed to bind the bus"), "{error}");
     }
 
     #[tokio::test]

@@ -165,8 +165,11 @@ async fn consumer_meters_are_exported_until_their_instance_leaves() {
 
 #[test]
 fn unusable_database_settings_stop_the_start() {
-    for (setting, expected) in [("password=hunter2", "need evento.es.postgres.url"), ("url=hunter2", "must start with")]
-    {
+    for (setting, expected) in [
+        ("password=hunter2", "need evento.es.postgres.url"),
+        ("lease.ms=500", "need evento.es.postgres.url"),
+        ("url=hunter2", "must start with"),
+    ] {
         let data = TempDir::new().unwrap();
         let mut command = plerion(&["standalone", "--set=brokerServicePort=0", "--set=webServicePort=0", BUS_ON[0]]);
         command.arg(format!("--set=evento.es.postgres.{setting}")).arg("--data").arg(data.path());
