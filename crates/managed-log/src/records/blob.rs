@@ -11,6 +11,12 @@ use crate::Error;
 use crate::codec::{self, Put, Take};
 
 const VERSION: u8 = 1;
+/// The chunk size while records are being appended too. A flush takes time in proportion to its size, so this halves
+/// both their latency and the blob's throughput.
+const SHORT_CHUNK_BYTES: usize = 64 << 10;
+/// How many chunks stay short after a record. The next record may be several flushes away, or in another log on the
+/// same disk.
+const SHORT_CHUNKS_AFTER_RECORD: usize = 64;
 
 /// The location of a large payload. Replay skips blobs: store [`Blob::encode`] in a record to find one again.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,10 +75,15 @@ impl RecordLog {
         self.blobs_in_flight.borrow_mut().push(Rc::downgrade(&trim_guard));
 
         let mut blob = Blob { len: payload.remaining(), chunks: Vec::new() };
+        let mut short_until = 0;
         // One chunk at a time: other records share a flush with it and wait for it to be written.
         while payload.has_remaining() {
-            let chunk = payload.copy_to_bytes(payload.remaining().min(MAX_PART_BYTES));
+            let size = if blob.chunks() < short_until { SHORT_CHUNK_BYTES } else { MAX_PART_BYTES };
+            let (chunk, records) = (payload.copy_to_bytes(payload.remaining().min(size)), self.writer.records());
             blob.chunks.push(self.writer.enqueue(Kind::BlobChunk, chunk).await?);
+            if self.writer.records() != records {
+                short_until = blob.chunks() + SHORT_CHUNKS_AFTER_RECORD;
+            }
         }
         Ok(blob)
     }

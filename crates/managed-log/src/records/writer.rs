@@ -1,6 +1,6 @@
 //! The append queue of a record log: splits values into entries and bounds the bytes in flight.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -37,6 +37,7 @@ pub(super) struct Writer {
     log: ManagedLog,
     state: RefCell<State>,
     drained: Notify,
+    records: Cell<u64>,
 }
 
 #[derive(Default)]
@@ -61,7 +62,12 @@ struct Unsent {
 
 impl Writer {
     pub(super) fn attach(log: &ManagedLog) -> Rc<Self> {
-        let writer = Rc::new(Self { log: log.clone(), state: RefCell::default(), drained: Notify::new() });
+        let writer = Rc::new(Self {
+            log: log.clone(),
+            state: RefCell::default(),
+            drained: Notify::new(),
+            records: Cell::new(0),
+        });
         log.attach(Rc::<Self>::downgrade(&writer), Rc::<Self>::downgrade(&writer));
         writer
     }
@@ -73,11 +79,17 @@ impl Writer {
             let _ = completion.send(Err(error.clone()));
             return Appended(appended);
         }
+        self.records.update(|count| count + u64::from(kind == Kind::Record));
         state.completions.push_back(completion);
         state.unsent.push_back(Unsent { kind, is_started: false, rest: value });
         drop(state);
         self.send();
         Appended(appended)
+    }
+
+    /// Returns the number of records enqueued so far.
+    pub(super) fn records(&self) -> u64 {
+        self.records.get()
     }
 
     /// Returns a lower bound for the positions of all values that are not durable yet.

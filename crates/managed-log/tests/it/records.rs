@@ -134,6 +134,19 @@ fn blob_is_overtaken_by_records_and_protected_from_trimming() {
 }
 
 #[test]
+fn blob_is_written_in_short_chunks_only_for_a_while_after_a_record() {
+    on_shard(async {
+        let (world, payload) = (World::new(), pattern(34_000).slice(..8 << 20));
+        let log = open(&world).await;
+        let alone = log.write_blob(payload.clone()).await.unwrap();
+        let (beside, _) = futures::join!(log.write_blob(payload.clone()), async { log.append("small".into()).await });
+        let beside = Blob::decode(beside.unwrap().encode()).unwrap();
+        assert_eq!((alone.chunks(), beside.chunks()), (32, 16 + 64));
+        assert!(log.read_blob(&beside).await.unwrap() == payload);
+    });
+}
+
+#[test]
 fn corrupt_record_fails_replay_even_if_topics_skip_lost_data() {
     on_shard(async {
         let mut world = World::new();
