@@ -49,7 +49,7 @@ async fn run_cell(system: &mut System, step: Step, fault: Fault) -> Cell {
     recover(system).await;
     match fault {
         Fault::Kill(Handler | HandlerBroker | Server) => drop(system.call(&indeterminate).await),
-        Fault::Cut(Handler | Server) | Fault::HalfOpenLinks => {
+        Fault::Cut(Handler | Server) | Fault::LongStop(_) | Fault::HalfOpenLinks => {
             let awaited = format!("the surviving handler to resolve {fault:?} at {step:?}");
             eventually(&awaited, async || system.call(&indeterminate).await.is_empty()).await;
         }
@@ -113,4 +113,18 @@ async fn every_success_has_exactly_one_effect_whatever_fails_and_when() {
         assert_eq!(actual, cell.expected().unwrap_or(actual), "(effect, response) of {fault:?} at {step:?}");
     }
     system.server.await_metric("evento_server_forwarding_table_size", 0).await;
+}
+
+#[tokio::test]
+#[cfg_attr(not(debug_assertions), ignore = "release builds have no failpoints")]
+async fn process_that_resumes_after_the_heartbeat_timeout_loses_and_repeats_nothing() {
+    let (mut system, mut cells) = (System::start_with_short_heartbeats().await, Vec::new());
+    recover(&mut system).await;
+    for party in [Caller, Handler, Server] {
+        for step in [Step::ClaimDurable, Step::HandedOver, Step::Effect, Step::Written] {
+            cells.push(run_cell(&mut system, step, Fault::LongStop(party)).await);
+        }
+    }
+    system.verified_effects();
+    assert!(cells.iter().flat_map(|cell| &cell.ids).all(|id| system.responses.contains_key(id)));
 }

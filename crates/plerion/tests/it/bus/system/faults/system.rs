@@ -16,6 +16,8 @@ use crate::bus::system::support::{Bookies, Link, LinkState, Process, Server};
 
 /// How long a stopped process or stalled link stays so.
 const PAUSE: Duration = Duration::from_millis(20);
+/// The silence after which the server closes a connection, where a test is to exceed it.
+const SHORT_READ_IDLE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Party {
@@ -34,6 +36,8 @@ pub(super) enum Fault {
     Kill(Party),
     /// SIGSTOP, then SIGCONT.
     Stop(Party),
+    /// Like `Stop`, for longer than the heartbeat timeout of [`System::start_with_short_heartbeats`].
+    LongStop(Party),
     /// All connections of the party close.
     Cut(Party),
     StalledLinks,
@@ -55,7 +59,17 @@ pub(super) struct System {
 
 impl System {
     pub(super) async fn start() -> Self {
-        let server = Server::start_with(&["correlation-check-interval=50ms"], |command, directory| {
+        Self::start_with(&[]).await
+    }
+
+    pub(super) async fn start_with_short_heartbeats() -> Self {
+        let read_idle = format!("heartbeat-read-idle={}ms", SHORT_READ_IDLE.as_millis());
+        Self::start_with(&["heartbeat-write-idle=100ms", &read_idle]).await
+    }
+
+    async fn start_with(settings: &[&str]) -> Self {
+        let settings = [&["correlation-check-interval=50ms"], settings].concat();
+        let server = Server::start_with(&settings, |command, directory| {
             command.env("PLERION_BUS_FAILPOINTS", directory.join(SOCKET));
         })
         .await;
@@ -160,13 +174,16 @@ impl System {
             Fault::Cut(party) => self.cut(party),
             Fault::HalfOpenLinks => self.links.iter().for_each(|link| link.leave_half_open()),
             Fault::StalledLinks => self.links.iter().for_each(|link| link.set(LinkState::Stalled)),
-            Fault::Stop(party) => self.process(party).signal("STOP"),
+            Fault::Stop(party) | Fault::LongStop(party) => self.process(party).signal("STOP"),
         }
         drop(held);
-        if matches!(fault, Fault::Stop(_) | Fault::StalledLinks) {
-            tokio::time::sleep(PAUSE).await;
+        match fault {
+            Fault::Stop(_) | Fault::StalledLinks => tokio::time::sleep(PAUSE).await,
+            Fault::LongStop(Party::Server) => tokio::time::sleep(SHORT_READ_IDLE + PAUSE).await,
+            Fault::LongStop(_) => self.server.await_metric("evento_server_connections", 1).await,
+            _ => {}
         }
-        if let Fault::Stop(party) = fault {
+        if let Fault::Stop(party) | Fault::LongStop(party) = fault {
             self.process(party).signal("CONT");
         }
     }
