@@ -164,7 +164,8 @@ async fn call_above_the_message_limit_is_not_sent() {
     let server = Server::start().await;
     let mut handler = server.handler("handler").await;
     let huge = Call { payload: vec![0; 256 << 20].into(), ..call("handler", 0) };
-    assert!(matches!(server.facade().call(huge).response().await, Err(CallError::NotSent(_))));
+    let result = tokio::time::timeout(TIMEOUT, server.facade().call(huge).response()).await.unwrap();
+    assert!(matches!(result, Err(CallError::NotSent(_))));
     handler.assert_quiet().await;
 }
 
