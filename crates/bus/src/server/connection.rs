@@ -20,6 +20,8 @@ use super::writer::Writer;
 use crate::message::Millis;
 use crate::router::Action;
 
+const READ_BUFFER_BYTES: usize = 128 << 10;
+
 /// Serves a connection until it ends, then reports what was never written to it.
 pub(super) async fn run(shared: Rc<Shared>, link: Rc<Link>, socket: TcpStream) {
     let result = tokio::select! {
@@ -85,8 +87,7 @@ impl<'a> Reader<'a> {
     }
 
     async fn run(&mut self, mut input: impl AsyncRead + Unpin) -> io::Result<()> {
-        // A connection that always has input gives way to the others after each buffer's worth.
-        let quantum = self.shared.read_buffer.borrow().len();
+        self.shared.read_buffer.borrow_mut().resize(READ_BUFFER_BYTES, 0);
         let mut since_yield = 0;
         loop {
             while !self.link.may_read() {
@@ -96,7 +97,8 @@ impl<'a> Reader<'a> {
                 0 => return Ok(()),
                 read => since_yield += read,
             }
-            if since_yield >= quantum {
+            // A connection that always has input gives way to the others after each buffer's worth.
+            if since_yield >= READ_BUFFER_BYTES {
                 since_yield = 0;
                 tokio::task::yield_now().await;
             }

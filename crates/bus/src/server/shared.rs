@@ -22,8 +22,6 @@ use crate::partition::{LogTask, PARTITIONS, Sequence};
 use crate::router::{Action, Router};
 use crate::status::Metrics;
 
-const READ_BUFFER_BYTES: usize = 128 << 10;
-
 /// An input for the engine from another thread.
 pub(crate) type Command = Box<dyn FnOnce(&mut Engine) + Send>;
 
@@ -48,7 +46,7 @@ pub(super) struct Shared {
     pub(super) config: Config,
     pub(super) links: RefCell<HashMap<SessionId, Rc<Link>>>,
     pub(super) logs: RefCell<[Option<Rc<LogHandle>>; PARTITIONS]>,
-    /// Serves all connections, so that an idle one holds no buffer.
+    /// Serves all connections, so that an idle one holds no buffer. The first allocates it.
     pub(super) read_buffer: RefCell<Vec<u8>>,
     pub(super) reassembly: Budget,
     pub(super) snapshot: Arc<Mutex<Snapshot>>,
@@ -76,7 +74,7 @@ impl Shared {
         let shared = Self {
             links: RefCell::default(),
             logs: RefCell::default(),
-            read_buffer: RefCell::new(vec![0; READ_BUFFER_BYTES]),
+            read_buffer: RefCell::default(),
             reassembly: Budget::new(config.max_reassembly_bytes),
             snapshot,
             peers: OnceCell::new(),
